@@ -119,14 +119,15 @@ _OPTIONS: Final = (
         multiple=True,
         metavar="TOPIC",
         shell_complete=complete_topics,
-        help="Write to a topic. May be repeated, like the following ones.",
+        help="Permission to write to this topic. Like the other options that name a resource, it "
+        "may be repeated.",
     ),
     click.option(
         "--consume",
         multiple=True,
         metavar="TOPIC",
         shell_complete=complete_topics,
-        help="Read a topic. Consumers also need their --group.",
+        help="Permission to read this topic. Consumers also need --group.",
     ),
     click.option(
         "--group",
@@ -134,32 +135,35 @@ _OPTIONS: Final = (
         multiple=True,
         metavar="GROUP",
         shell_complete=complete_groups,
-        help="Be a member of a consumer group.",
+        help="Permission to join this consumer group, and to commit its offsets.",
     ),
     click.option(
         "--transactional-id",
         "transactional_ids",
         multiple=True,
         metavar="ID",
-        help="Use a transactional id.",
+        help="Permission to use this transactional id.",
     ),
     click.option(
         "--operation",
         "operations",
         type=click.Choice(OPERATIONS, case_sensitive=False),
         multiple=True,
-        help="Instead: this operation on --topic, --group, --transactional-id or --cluster.",
+        help="Instead of --produce and --consume: permission for this operation on --topic, "
+        "--group, --transactional-id or --cluster.",
     ),
-    click.option("--topic", "topics", multiple=True, metavar="TOPIC", help="With --operation."),
-    click.option("--cluster", is_flag=True, help="With --operation."),
-    click.option("--prefix", is_flag=True, help="All names that begin with those given."),
+    click.option(
+        "--topic", "topics", multiple=True, metavar="TOPIC", help="A topic for --operation."
+    ),
+    click.option("--cluster", is_flag=True, help="Apply --operation to the cluster."),
+    click.option("--prefix", is_flag=True, help="Treat the given names as prefixes."),
     click.option("--deny", is_flag=True, help="Deny instead of allow."),
     click.option(
         "--host",
         default="*",
         show_default="all",
         metavar="ADDRESS",
-        help="From this IP address, or range such as 10.0.0.0/8.",
+        help="Apply only to clients at this IP address, or in a range such as 10.0.0.0/8.",
     ),
 )
 
@@ -172,7 +176,8 @@ _OPTIONS: Final = (
 def create(principal: str, output: str, target: Target, **options: Any) -> None:
     """Allow or deny something to PRINCIPAL: a user, or `everybody`.
 
-    The names are literal, and `*` means all. ACLs apply at once on all brokers.
+    Names are literal unless you give --prefix, and `*` means all. ACLs take effect at once on all
+    brokers.
 
     \b
     quorate acl create alice --produce orders
@@ -195,7 +200,7 @@ def create(principal: str, output: str, target: Target, **options: Any) -> None:
 @acl.command(epilog="Example: quorate acl delete alice --produce orders")
 @click.argument("principal")
 @acl_options
-@dry_run_option("Only show the ACLs.")
+@dry_run_option("Only show the ACLs that would be deleted.")
 @output_option
 @target_options
 def delete(principal: str, dry_run: bool, output: str, target: Target, **options: Any) -> None:
@@ -223,8 +228,12 @@ def delete(principal: str, dry_run: bool, output: str, target: Target, **options
 
 @acl.command("list", epilog="Example: quorate acl list --topic orders")
 @click.option("--principal", help="Only the ACLs for a user, or for `everybody`.")
-@click.option("--topic", shell_complete=complete_topics, help="Only the ACLs that apply to it.")
-@click.option("--group", shell_complete=complete_groups, help="Only the ACLs that apply to it.")
+@click.option(
+    "--topic", shell_complete=complete_topics, help="Only the ACLs that apply to this topic."
+)
+@click.option(
+    "--group", shell_complete=complete_groups, help="Only the ACLs that apply to this group."
+)
 @output_option
 @target_options
 def list_(
@@ -253,7 +262,7 @@ def _acls(
     principal: str, permissions: Sequence[AclGrant], prefix: bool, deny: bool, host: str
 ) -> list[Acl]:
     if not permissions:
-        text = "say what: for example --produce TOPIC, or --consume TOPIC --group GROUP"
+        text = "name the permissions: for example --produce TOPIC, or --consume TOPIC --group GROUP"
         raise Invalid(text)
     return [
         Acl(

@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
 @click.command(epilog="Example: quorate apply topics.toml --dry-run")
 @click.argument("file", type=InputFile(stdin=True))
-@dry_run_option("Only show the difference.")
+@dry_run_option("Only show what would change.")
 @click.option(
     "--max-replicas",
     type=click.IntRange(1),
@@ -39,8 +39,9 @@ def apply(
 ) -> None:
     """Create the topics, queues, delay topics and schemas that a TOML file declares.
 
-    It adds partitions, and sets the settings that the file names. It deletes nothing, and a second
-    run does nothing. The whole file is checked before the first change.
+    It also adds partitions to existing topics, and applies the settings that the file names. It
+    deletes nothing, and a second run changes nothing. The whole file is checked before the first
+    change. In the file, `rooms` are delay topics:
 
     \b
     [topics.orders]

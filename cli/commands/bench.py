@@ -69,14 +69,16 @@ def _refuse_props(ctx: click.Context, parameter: click.Parameter, given: tuple[s
     help="Size of the values, which are random and cannot be compressed.",
 )
 @click.option(
-    "--payload-file", type=InputFile(stdin=True), help="Send the lines of this file in turn."
+    "--payload-file",
+    type=InputFile(stdin=True),
+    help="Use the lines of this file as values, in rotation.",
 )
 @click.option(
     "--throughput",
     type=Number(-1, 1e7),
     metavar="RATE",
-    help="Only measure latency, at so many records a second; or with -1, only throughput. "
-    f"[default: both, and latency at {PER_SECOND:g}]",
+    help="Measure only latency, at this many records per second; -1 measures only throughput. "
+    f"[default: both, with latency at {PER_SECOND:g}]",
 )
 @click.option(
     "--duration",
@@ -96,16 +98,20 @@ def _refuse_props(ctx: click.Context, parameter: click.Parameter, given: tuple[s
     type=Seconds(min=0, max=3600),
     default=2.0,
     show_default=True,
-    help="Load before each measurement, which is not counted. With --num-records, it has at most "
-    "as many records.",
+    help="How long to run the load before each measurement, without counting it. With "
+    "--num-records, the warm-up has at most that many records.",
 )
-@click.option("--warmup-records", type=click.IntRange(0, RECORDS_MAX), help="The same, in records.")
+@click.option(
+    "--warmup-records",
+    type=click.IntRange(0, RECORDS_MAX),
+    help="Length of the warm-up, in records.",
+)
 @click.option(
     "--rounds",
     type=click.IntRange(1, 100),
     default=3,
     show_default=True,
-    help="The number of trials. Two clusters take turns.",
+    help="Number of trials. With --against, the two clusters take turns.",
 )
 @click.option(
     "--partitions",
@@ -113,13 +119,14 @@ def _refuse_props(ctx: click.Context, parameter: click.Parameter, given: tuple[s
     type=click.IntRange(1, 10_000),
     default=6,
     show_default=True,
-    help="Of the new topic.",
+    help="Number of partitions of each trial's topic.",
 )
 @click.option(
     "--replication-factor",
     "-r",
     type=click.IntRange(1, 32767),
-    help="Of the new topic. [default: 3, or all brokers if they are fewer]",
+    help="Replication factor of each trial's topic. [default: 3, or the number of brokers if that "
+    "is less]",
 )
 @click.option(
     "--config",
@@ -133,7 +140,8 @@ def _refuse_props(ctx: click.Context, parameter: click.Parameter, given: tuple[s
     "--topic",
     metavar="NAME",
     shell_complete=complete_topics,
-    help="Only read this existing topic, from its start. It is never deleted.",
+    help="Read this existing topic from its start, instead of writing to a new one. It is never "
+    "deleted.",
 )
 @click.option("--write", is_flag=True, help="Also write to --topic. The records stay there.")
 @click.option(
@@ -141,12 +149,13 @@ def _refuse_props(ctx: click.Context, parameter: click.Parameter, given: tuple[s
     type=Amount(BYTES, 1, 16 * 2**20),
     default=2**20,
     show_default=True,
-    help="How much a fetch asks of each partition.",
+    help="Maximum bytes that a fetch requests from each partition.",
 )
 @click.option(
     "--against",
     metavar="HOST:PORT,...",
-    help="A second cluster, with the same load, but without the first's TLS and credentials.",
+    help="Also measure this second cluster, with the same load. It does not get the first "
+    "cluster's TLS settings and credentials.",
 )
 @click.option(
     "--against-profile",
@@ -155,7 +164,9 @@ def _refuse_props(ctx: click.Context, parameter: click.Parameter, given: tuple[s
     help="Address, TLS and credentials of the second cluster, from a profile.",
 )
 @click.option(
-    "--against-config", type=UserPath(dir_okay=False), help="The same, from a client's file."
+    "--against-config",
+    type=UserPath(dir_okay=False),
+    help="Address, TLS and credentials of the second cluster, from a client's settings file.",
 )
 @click.option(
     "--html",

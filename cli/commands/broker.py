@@ -150,7 +150,7 @@ def start(
 
 @broker.command(epilog="Example: quorate broker drain 2 && ssh host2 systemctl restart quorate@2")
 @click.argument("broker", type=click.IntRange(0), metavar="ID", shell_complete=complete_brokers)
-@click.option("--undo", is_flag=True, help="End the draining: the broker may lead again.")
+@click.option("--undo", is_flag=True, help="Stop draining the broker, so that it may lead again.")
 @wait_option("How long to wait for its leaderships to move.", 60.0)
 @dry_run_option("Only show what the broker leads.")
 @output_option

@@ -18,7 +18,8 @@ from partitions.tools.errors import Failed
 @click.option(
     "--ignore-unreplicated",
     is_flag=True,
-    help="List what has too few replicas to spare one, but do not fail because of it.",
+    help="List the partitions and quorums that have too few replicas to ever spare one, but do "
+    "not fail because of them.",
 )
 @wait_option("How long to wait for the other replicas to catch up.", 0.0)
 @output_option
@@ -52,5 +53,7 @@ def can_stop(
     if needing:
         advice = "start the brokers that are down, and let the replicas catch up (--wait)"
         if lasting and not ignore_unreplicated:
-            advice = "those with too few replicas always will; --ignore-unreplicated accepts that"
+            advice = (
+                "those with too few replicas always need it; --ignore-unreplicated accepts that"
+            )
         raise Failed(f"partitions and quorums that need broker {broker}: {needing}; {advice}")

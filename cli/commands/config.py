@@ -92,7 +92,7 @@ def owner_of(given: dict[str, Any]) -> ConfigOwner:
 
 @config.command("list", epilog="Example: quorate config list --topic orders --changed")
 @owner_options
-@click.option("--changed", is_flag=True, help="Leave out defaults.")
+@click.option("--changed", is_flag=True, help="Leave out settings that have their default value.")
 @click.option(
     "--all", "everything", is_flag=True, help="Include Kafka's settings that have no effect here."
 )
@@ -183,9 +183,17 @@ def _hint(name: str, known: dict[str, Any], cluster: bool) -> str:
     metavar="SETTING=VALUE...",
     shell_complete=complete_assignments,
 )
-@click.option("--append", type=Setting(), multiple=True, help="Add items to a list: name=item,item")
 @click.option(
-    "--subtract", type=Setting(), multiple=True, help="Remove items from a list: name=item,item"
+    "--append",
+    type=Setting(),
+    multiple=True,
+    help="Add items to a setting that is a list, as in name=item,item.",
+)
+@click.option(
+    "--subtract",
+    type=Setting(),
+    multiple=True,
+    help="Remove items from a setting that is a list, as in name=item,item.",
 )
 @check_only_option
 @output_option

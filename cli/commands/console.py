@@ -33,14 +33,14 @@ ADMIN_PORT = 9644
     "admin_ports",
     type=AddressText(ADMIN_PORT),
     multiple=True,
-    help="A broker's admin port, for the plots. May be repeated. [default: those that the brokers "
-    "name]",
+    help="A broker's admin port, from which the plots get their metrics. May be repeated. "
+    "[default: the admin ports that the brokers report]",
 )
 @click.option(
     "--base-path",
     default="",
     metavar="PATH",
-    help="Serve below this path, such as /kafka, for a proxy that passes it on.",
+    help="Serve below this URL path, such as /kafka, behind a proxy that does not strip it.",
 )
 @click.option("--dev-fd", type=click.IntRange(min=0), hidden=True)
 @listener_options(PORT)
@@ -64,7 +64,9 @@ def console(
     """
     base = f"/{base_path.strip('/')}".rstrip("/")
     if not re.fullmatch(r"(/[A-Za-z0-9_~-][A-Za-z0-9._~-]*)*", base):
-        raise Invalid("--base-path has letters, digits and ._~- between slashes, such as /kafka")
+        raise Invalid(
+            "--base-path may only have letters, digits and ._~- between slashes, such as /kafka"
+        )
     extras.require("The console", "console", extras.CONSOLE)
     import trio
 

@@ -130,8 +130,8 @@ def selection_options(command: Command) -> Command:
             "--since",
             "since_ms",
             type=MomentType(),
-            help="Only records from this time on: 1h (ago), 2026-11-28T13:30 (UTC), the same with "
-            "+02:00, or milliseconds since 1970.",
+            help="Print only records from this time on: 1h (ago), 2026-11-28T13:30 (UTC), "
+            "2026-11-28T13:30+02:00, or milliseconds since 1970.",
         ),
         click.option(
             "--until",
@@ -217,16 +217,19 @@ def _selection(given: dict[str, Any]) -> RecordSelection:
     "--contains",
     default="",
     metavar="TEXT",
-    help="Only records with this text in the key, the value or a header (name=value), in any case.",
+    help="Print only records with this text in the key, the value or a header (name=value), "
+    "ignoring case.",
 )
-@click.option("--regex", is_flag=True, help="--contains is a regular expression in RE2's syntax.")
+@click.option(
+    "--regex", is_flag=True, help="Treat --contains as a regular expression in RE2's syntax."
+)
 @click.option(
     "--field",
     "fields",
     multiple=True,
     metavar="CONDITION",
-    help="Only records whose JSON has such a field: customer.country=DE, total>100, key.id!=7, or "
-    "name~text for a part. May be repeated.",
+    help="Print only records whose JSON meets this condition: customer.country=DE, total>100, "
+    "key.id!=7, or name~text for a substring. May be repeated.",
 )
 @kafkas_property_option(
     "for print.key and the like use --format '%k\\t%s\\n' or --output json, and for "

@@ -29,7 +29,7 @@ config_option = click.option(
     type=InputFile(),
     envvar=CONFIG,
     show_envvar=True,
-    help="A file with settings, which variables override.",
+    help="A settings file. Environment variables override it.",
 )
 
 
@@ -170,7 +170,8 @@ def apply(
 @click.option(
     "--reserve/--no-reserve",
     default=None,
-    help="Reserve the stop, or only ask. [default: reserve if --wait is given]",
+    help="Reserve the stop, so that no other container may stop meanwhile, or only check. "
+    "[default: reserve if --wait is given]",
 )
 @output_option
 @click.pass_context

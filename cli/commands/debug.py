@@ -60,7 +60,8 @@ def debug() -> None:
     "--admin",
     type=AdminUrl(),
     multiple=True,
-    help="An admin port, http://host:port: /livez, /readyz and /metrics. May be repeated.",
+    help="A broker's admin port, as http://host:port, from which to collect /livez, /readyz and "
+    "/metrics. May be repeated.",
 )
 @click.option(
     "--data-dir",

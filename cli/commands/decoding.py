@@ -16,7 +16,8 @@ if TYPE_CHECKING:
 decode_option = click.option(
     "--decode",
     is_flag=True,
-    help="Print keys and values that name a schema of the registry as JSON; others as usual.",
+    help="Print keys and values that were serialized with a schema of the registry as JSON. "
+    "Others are printed as usual.",
 )
 
 

@@ -56,7 +56,7 @@ _offset_option = click.option(
     multiple=True,
     help="A record's offset in the delay topic, as `quorate delay list` shows it. May be repeated.",
 )
-_all_option = click.option("--all", "takes_all", is_flag=True, help="All refused records.")
+_all_option = click.option("--all", "takes_all", is_flag=True, help="Select all refused records.")
 
 
 @click.group()
@@ -79,7 +79,8 @@ def delay() -> None:
     "--default-delay",
     "default_ms",
     type=Duration(),
-    help="How long a record without a header waits. [default: not at all]",
+    help="The delay of records that have no deliver-after or deliver-at header. [default: no "
+    "delay]",
 )
 @click.option(
     "--max-delay",
@@ -189,7 +190,7 @@ def _with_times(rows: Sequence[dict[str, Any]]) -> list[dict[str, Any]]:
     type=click.IntRange(1, 100_000),
     default=100,
     show_default=True,
-    help="The most records to list.",
+    help="Maximum number of records to list.",
 )
 @decode_option
 @output_option
@@ -331,7 +332,9 @@ def _bytes(text: str | None) -> bytes | None:
 @click.argument("name", shell_complete=complete_topics)
 @_partition_option
 @_offset_option
-@click.option("--key", "-k", type=click.UNPROCESSED, help="All waiting records with this key.")
+@click.option(
+    "--key", "-k", type=click.UNPROCESSED, help="Cancel all waiting records with this key."
+)
 @dry_run_option("Only print what would be cancelled.")
 @output_option
 @target_options

@@ -45,15 +45,15 @@ def delay_options(command: Command) -> Command:
             "--delay",
             "delay_text",
             metavar="DURATION",
-            help="Consumers get each record so long after it was sent, such as 90s or 1h30m. "
-            "Until then it waits in a delay topic: see `quorate delay`.",
+            help="Deliver each record this long after it was sent, such as 90s or 1h30m. Until "
+            "then it waits in a delay topic: see `quorate delay`.",
         ),
         click.option(
             "--at",
             "at_text",
             metavar="TIME",
-            help="The same with a time: ISO 8601 with a zone, as in YYYY-MM-DDT09:00+01:00, or "
-            "milliseconds since 1970.",
+            help="Deliver each record at this time: ISO 8601 with a zone, as in "
+            "YYYY-MM-DDT09:00+01:00, or milliseconds since 1970.",
         ),
     ]
     return passed_as("delay", _delay, options, command)
@@ -105,7 +105,7 @@ def delay_topic_for(
     delays.require_bound(delay_topic)
     if delay_topic.max_ms is not None and delay.length_ms > delay_topic.max_ms:
         raise Invalid(
-            f"a delay of {duration(delay.length_ms)} is longer than delay.max.ms of the waiting "
+            f"a delay of {duration(delay.length_ms)} is longer than delay.max.ms of the "
             f"delay topic {delay_topic.name}, which is {duration(delay_topic.max_ms)}"
         )
     if delay.length_ms < 0:

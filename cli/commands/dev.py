@@ -52,8 +52,9 @@ PORT = click.IntRange(0, 65535)
     "--port",
     "-p",
     type=PORT,
-    help="Kafka port of the first broker; the others follow. Peer ports are 100 "
-    "higher, admin ports (HTTP: /metrics, /readyz) 200. 0: any free ports. [default: 9092]",
+    help="Kafka port of the first broker; the others use the next ports. Peer ports are 100 "
+    "higher, and admin ports (HTTP: /metrics, /readyz) 200 higher. 0 picks free ports. "
+    "[default: 9092]",
 )
 @click.option(
     "--data-dir",
@@ -65,32 +66,32 @@ PORT = click.IntRange(0, 65535)
 @click.option(
     "--secure",
     is_flag=True,
-    help="Clients authenticate over TLS, ACLs apply, and brokers have certificates of a new CA. "
-    "There are two users, whose settings are printed.",
+    help="Turn on TLS, authentication and ACLs, with certificates from a new CA. Two users are "
+    "created, and their client settings are printed.",
 )
 @click.option(
     "--console-port",
     type=PORT,
-    help="Port of the console. 0: any free one. [default: 8080; a free one if that is taken, or "
-    "with another --port]",
+    help="Port of the console. 0 picks a free one. [default: 8080; a free one if that is taken, "
+    "or if --port is changed]",
 )
 @click.option("--registry", is_flag=True, help="Also serve a schema registry.")
 @click.option(
     "--registry-port",
     type=PORT,
-    help="Port of the schema registry; implies --registry. 0: any free one. [default: 8081; a free "
-    "one if that is taken, or with another --port]",
+    help="Port of the schema registry; implies --registry. 0 picks a free one. [default: 8081; a "
+    "free one if that is taken, or if --port is changed]",
 )
 @click.option(
     "--store",
     is_flag=True,
-    help="The brokers also serve their key-value store, for `quorate meta` and `metadata.connect`.",
+    help="Also serve the brokers' key-value store, for `quorate meta` and `metadata.connect`.",
 )
 @click.option(
     "--store-port",
     type=PORT,
-    help="The store's port on the first broker; the others follow. Implies --store. 0: any free "
-    "ports. [default: 7001; free ones with another --port]",
+    help="The key-value store's port on the first broker; the others use the next ports. Implies "
+    "--store. 0 picks free ports. [default: 7001; free ones if --port is changed]",
 )
 @click.option(
     "--tiered",
@@ -102,17 +103,18 @@ PORT = click.IntRange(0, 65535)
     "--apply",
     "apply_file",
     type=InputFile(),
-    help="A file of `quorate apply`. The cluster is ready once it has its topics, with at most as "
-    "many replicas as there are brokers. Schemas imply --registry.",
+    help="Apply this file, as `quorate apply` does, before the cluster counts as ready. "
+    "Replication factors are capped at the number of brokers. Schemas in the file imply "
+    "--registry.",
 )
 @click.option(
     "--ready-file",
     type=UserPath(dir_okay=False),
-    help="A JSON file that is written (atomically) once the cluster is ready and whenever a pid "
-    "changes, and removed at the end: bootstrap, cluster_id, console, schema_registry, store, "
-    "brokers with id, pid, kafka, peer, admin, config, log, down, and client_configs, the files of "
-    "the users of --secure. pid is null while a broker is not running; down is the reason why it "
-    "is not started (again), or null.",
+    help="Write this JSON file atomically once the cluster is ready and whenever a pid changes, "
+    "and remove it at the end. It has bootstrap, cluster_id, console, schema_registry, "
+    "store, client_configs (the files of the users of --secure) and brokers. Each broker has "
+    "id, pid, kafka, peer, admin, config, log and down. pid is null while a broker is not "
+    "running; down is the reason why it is not started (again), or null.",
 )
 @click.option(
     "--restart/--no-restart",
@@ -132,7 +134,7 @@ PORT = click.IntRange(0, 65535)
 @click.option(
     "--unsafe-no-fsync",
     is_flag=True,
-    help="Don't wait for the disk. A power loss may then lose acknowledged writes.",
+    help="Don't sync writes to disk. A power loss may then lose acknowledged writes.",
 )
 @click.option("--stop-with-stdin", is_flag=True, hidden=True)
 @output_option

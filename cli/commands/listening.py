@@ -51,8 +51,8 @@ def listener_options(port: int) -> Callable[[Command], Command]:
             type=_ListenAddress(port),
             default=f"{LOOPBACK}:{port}",
             show_default=True,
-            help="Where to serve; port 0 is any free one. Elsewhere than on loopback it needs TLS, "
-            "and a cluster with authentication.",
+            help="The address to listen on; port 0 picks a free one. Any address but loopback "
+            "needs TLS, and a cluster with authentication.",
         ),
         click.option(
             "--tls-cert",
@@ -60,20 +60,23 @@ def listener_options(port: int) -> Callable[[Command], Command]:
             help="Serve HTTPS with this certificate chain (PEM). It is read again when it changes.",
         ),
         click.option(
-            "--tls-key", type=InputFile(), help="Its key, unless that is in the same file."
+            "--tls-key",
+            type=InputFile(),
+            help="The private key of --tls-cert, if it is in another file.",
         ),
         click.option(
             "--allow-host",
             "hosts",
             metavar="NAME",
             multiple=True,
-            help="A name by which clients reach it, besides localhost, IP addresses and the host "
-            "of --listen. May be repeated.",
+            help="Also accept requests for this host name, besides localhost, IP addresses and "
+            "the host of --listen. May be repeated.",
         ),
         click.option(
             "--unsafe-no-tls",
             is_flag=True,
-            help="Serve other machines without TLS: passwords and data cross the network as text.",
+            help="Serve other machines without TLS: passwords and data cross the network "
+            "unencrypted.",
         ),
         click.option(
             "--unsafe-no-authentication",

@@ -62,7 +62,12 @@ def pair_options(command: Command) -> Command:
         return Pair(source=source, target=target, topics=topics, excluded=excluded)
 
     options = [
-        click.option("--from", "source", metavar="HOST:PORT,...", help="The source's addresses."),
+        click.option(
+            "--from",
+            "source",
+            metavar="HOST:PORT,...",
+            help="Bootstrap addresses of the source cluster.",
+        ),
         click.option(
             "--from-profile",
             metavar="NAME",
@@ -72,7 +77,8 @@ def pair_options(command: Command) -> Command:
         click.option(
             "--from-config",
             type=UserPath(dir_okay=False),
-            help="A client's file with the source's credentials. It never gets this cluster's.",
+            help="A client's settings file with the source's credentials. This cluster's "
+            "credentials are never sent to the source.",
         ),
         click.option(
             "--topic",
@@ -80,15 +86,15 @@ def pair_options(command: Command) -> Command:
             "topics",
             metavar="PATTERN",
             multiple=True,
-            help="Only these topics, such as 'shop.*' as in a shell. May be repeated. "
-            "[default: all]",
+            help="Select only the topics that match a shell pattern, such as 'shop.*'. May be "
+            "repeated. [default: all]",
         ),
         click.option(
             "--exclude",
             "excluded",
             metavar="PATTERN",
             multiple=True,
-            help="Not these topics. May be repeated.",
+            help="Leave out the topics that match. May be repeated.",
         ),
     ]
     return target_options(passed_as("pair", pair, options, command))
@@ -101,7 +107,7 @@ def pair_options(command: Command) -> Command:
     type=Seconds(min=0.1, max=3600),
     default=1.0,
     show_default=True,
-    help="How often it looks for new records, topics and offsets of groups.",
+    help="How often to check the source for new records, topics and groups' offsets.",
 )
 @click.option(
     "--replication-factor",
@@ -184,7 +190,10 @@ def status(output: str, pair: Pair) -> None:
     _tell(found.comparison.notices, output)
     _tell(list(dict.fromkeys(differences + found.comparison.differences)), output)
     if stopped := {each.topic for each in found.partitions if each.reason}:
-        raise Failed(f"{len(stopped)} topic(s) are stopped", "delete a copy to begin it again")
+        raise Failed(
+            f"{len(stopped)} topic(s) are stopped",
+            "delete a stopped topic in this cluster to mirror it again from the start",
+        )
     if differences:
         raise Differs("this cluster differs from its source", "is `quorate mirror run` running?")
 
@@ -201,14 +210,16 @@ def _tell(sentences: Sequence[str], output: str) -> None:
 @click.option(
     "--force",
     is_flag=True,
-    help="Copy what can be copied, and open the topics even if the source is dead or in use.",
+    help="Copy what can be copied, and open the topics even if the source is unreachable or still "
+    "in use.",
 )
 @click.option(
     "--redeliver",
     is_flag=True,
-    help="A delay topic whose source did not say what it has delivered delivers all its records.",
+    help="If the source did not report which records a delay topic has delivered, let it deliver "
+    "all of them again.",
 )
-@click.option("--dry-run", is_flag=True, help="Only compare.")
+@click.option("--dry-run", is_flag=True, help="Only compare the two clusters, and open nothing.")
 @wait_option("How long to wait for the source's clients to stop.")
 @output_option
 @pair_options

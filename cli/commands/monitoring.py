@@ -18,13 +18,14 @@ def monitoring() -> None:
 
 
 @monitoring.command(epilog="Example: quorate monitoring rules > /etc/prometheus/quorate.yaml")
-@click.option("--job", default="", help="Only alert for this job. [default: for all]")
+@click.option("--job", default="", help="Alert only for this Prometheus job. [default: all jobs]")
 @click.option(
     "--runbook-url",
     default=RUNBOOK,
     show_default=True,
     metavar="URL",
-    help="Where you keep the manual's troubleshooting page. Each alert links to its section.",
+    help="The URL of your copy of the manual's troubleshooting page. Each alert links to its "
+    "section there.",
 )
 @click.option(
     "--output",
@@ -32,7 +33,7 @@ def monitoring() -> None:
     type=click.Choice(["yaml", "json"]),
     default="yaml",
     show_default=True,
-    help="Prometheus reads both.",
+    help="Output format. Prometheus reads both.",
 )
 def rules(job: str, runbook_url: str, output: str) -> None:
     """Print the alerting rules, as a file for Prometheus' rule_files."""
@@ -51,7 +52,7 @@ def rules(job: str, runbook_url: str, output: str) -> None:
     type=click.Choice(["json"]),
     default="json",
     expose_value=False,
-    help="Grafana reads only JSON.",
+    help="Output format. Grafana reads only JSON.",
 )
 def dashboard(name: str) -> None:
     """Print a Grafana dashboard, which you can import or provision.

@@ -145,7 +145,8 @@ def schema_options(command: Command) -> Command:
             click.option(
                 f"--{part}-message",
                 metavar="NAME",
-                help="The message of that Protobuf schema. [default: its first]",
+                help=f"The message type to use from the Protobuf schema of --{part}-schema. "
+                "[default: its first]",
             ),
         ]
     return passed_as("chosen", chosen, options, command)
@@ -169,7 +170,7 @@ def schema_options(command: Command) -> Command:
     "--key",
     "-k",
     type=click.UNPROCESSED,
-    help="The key of all records, except of those to which --key-separator gives one.",
+    help="The key of every record that does not get one from --key-separator.",
 )
 @click.option(
     "--key-separator",
@@ -227,21 +228,28 @@ def schema_options(command: Command) -> Command:
     type=click.Choice(["all", "-1", "1", "0"]),
     default="all",
     show_default=True,
-    help="all or -1: on the disks of a majority. 1: received by the leader. 0: sent, without an "
-    "acknowledgement.",
+    help="When a record counts as sent. all or -1: once it is on the disks of a majority. 1: once "
+    "the leader has received it. 0: at once, without an acknowledgement.",
 )
 @click.option(
     "--idempotent/--no-idempotent",
     default=None,
     help="Let the broker drop duplicates from retries. [default: on with --acks all]",
 )
-@click.option("--linger-ms", type=Amount(MILLISECONDS, 0, 900_000), default=5, show_default=True)
+@click.option(
+    "--linger-ms",
+    type=Amount(MILLISECONDS, 0, 900_000),
+    default=5,
+    show_default=True,
+    help="How long to wait for more records before a batch is sent.",
+)
 @click.option(
     "--batch-bytes",
     "--batch-size",
     type=Amount(BYTES, 1, 2**31 - 1),
     default=1_000_000,
     show_default=True,
+    help="Maximum size of a batch.",
 )
 @click.option(
     "--compression",
@@ -249,6 +257,7 @@ def schema_options(command: Command) -> Command:
     type=click.Choice(["none", "gzip", "snappy", "lz4", "zstd"]),
     default="none",
     show_default=True,
+    help="The codec with which batches are compressed.",
 )
 @click.option(
     "--delivery-timeout",

@@ -77,7 +77,7 @@ def content_options(command: Command) -> Command:
             "--client-config",
             "--command-config",
             type=InputFile(),
-            help="Copy the settings of this file of Java's clients or librdkafka's.",
+            help="Copy the settings from this Java or librdkafka client's settings file.",
         ),
         click.option(
             "--client-setting",
@@ -135,7 +135,12 @@ def create(name: str, is_used: bool, output: str, **given: Any) -> None:
 @profile.command("alter", epilog="Example: quorate profile alter prod --user admin < password.txt")
 @click.argument("name", shell_complete=complete_profiles)
 @content_options
-@click.option("--unset", multiple=True, metavar="SETTING", help="Remove it. May be repeated.")
+@click.option(
+    "--unset",
+    multiple=True,
+    metavar="SETTING",
+    help="Remove this setting from the profile. May be repeated.",
+)
 @output_option
 def alter(name: str, unset: tuple[str, ...], output: str, **given: Any) -> None:
     """Change a profile. Settings that you do not give are kept."""
@@ -189,7 +194,7 @@ def describe(name: str | None, output: str) -> None:
 
 @profile.command(epilog="Example: quorate profile delete prod")
 @click.argument("name", shell_complete=complete_profiles)
-@dry_run_option("Only check that it exists.")
+@dry_run_option("Only check that the profile exists.")
 @output_option
 def delete(name: str, dry_run: bool, output: str) -> None:
     """Delete a profile with its secrets. The cluster is not changed."""

@@ -29,12 +29,12 @@ COLUMNS: Final = {"user": "USER", "client_id": "CLIENT ID", "ip": "ADDRESS", "qu
 def quota() -> None:
     """Limit how much clients may send, receive and ask for.
 
-    A quota belongs to a user, a client id, both together, or an address, or it is the default for
-    all that have none of their own. The most specific one applies, for each broker. Clients above
-    it are not refused: the broker makes them wait.
+    A quota belongs to a user, a client id, both together, or an IP address, or it is the default
+    for all that have none of their own. The most specific quota applies, on each broker separately.
+    Clients that exceed it are not refused: the broker throttles them.
 
     \b
-    producer_byte_rate         bytes of requests to produce: 10MB/s, 512KiB/s
+    producer_byte_rate         bytes of produce requests: 10MB/s, 512KiB/s
     consumer_byte_rate         bytes of records fetched
     request_percentage         the broker's time: 100% is its whole event loop
     controller_mutation_rate   partitions created and deleted: 5/s
@@ -53,9 +53,11 @@ def entity_options(command: Command) -> Command:
     options = []
     for kind, option in KINDS.items():
         name, whose = f"--{option}", {"ip": "addresses"}.get(kind, f"{option.replace('-', ' ')}s")
-        text = f"The default of all {whose} without their own."
+        text = f"Select the default quota, for all {whose} that have none of their own."
         options += [
-            click.option(name, kind, metavar="NAME", help=f"One of the {whose}."),
+            click.option(
+                name, kind, metavar="NAME", help=f"Select the quota of one of the {whose}."
+            ),
             click.option(f"{name}-default", f"{kind}_default", is_flag=True, help=text),
         ]
     return passed_as("entity", entity, options, command)

@@ -45,7 +45,8 @@ _ACTIONS = (
     "with at most one of --execute, --verify, --cancel and --list"
 )
 until_moved = wait_option(
-    "How long to wait until the partitions have moved. Then the command ends, but they keep moving."
+    "How long to wait until the partitions have moved. After that the command exits, but the "
+    "partitions keep moving."
 )
 
 
@@ -58,31 +59,36 @@ until_moved = wait_option(
 @click.option(
     "--brokers", metavar="IDS", help="The new brokers, separated by commas: one replica on each."
 )
-@click.option("--cancel", is_flag=True, help="Return to the brokers before the reassignment.")
+@click.option(
+    "--cancel",
+    is_flag=True,
+    help="Cancel a reassignment in progress, and return to the former brokers.",
+)
 @click.option(
     "--list",
     "listing",
     is_flag=True,
-    help="Show how far partitions are: of NAME, or of all topics.",
+    help="Show the progress of moving partitions, of topic NAME or of all topics.",
 )
 @click.option(
     "--reassignment-json-file",
     "file",
     type=InputFile(stdin=True),
-    help="The partitions and their new brokers, in the JSON of Kafka's tool, instead of NAME and "
-    "--brokers.",
+    help="A plan with partitions and their new brokers, in the JSON of kafka-reassign-partitions, "
+    "instead of NAME and --brokers.",
 )
 @click.option(
     "--export",
     is_flag=True,
-    help="Change nothing, and print that JSON: of the present brokers, or of --brokers.",
+    help="Change nothing, and print a plan for --reassignment-json-file, with the current brokers "
+    "or those of --brokers.",
 )
 @click.option(
     "--verify",
     is_flag=True,
     help="Change nothing, and exit with 0 only if the partitions are on the file's brokers.",
 )
-@click.option("--execute", is_flag=True, help="Move them. This is the default.")
+@click.option("--execute", is_flag=True, help="Move the partitions. This is the default.")
 @partitions_option("Only this partition.")
 @until_moved
 @dry_run_option("Only show the partitions that would move.")
@@ -238,7 +244,10 @@ def _warn_of_two_replicas(plan: Mapping[TopicAndPartition, Sequence[int]], targe
 
 def _check_names(name: str | None, file: Path | None, *, has_plan: bool, needs_name: bool) -> None:
     if file is not None and (name is not None or has_plan):
-        raise Invalid("the file names topics, partitions and brokers")
+        raise Invalid(
+            "the file already names topics, partitions and brokers: leave out NAME, "
+            "--brokers and --partition"
+        )
     if name is None and file is None and needs_name:
         raise Invalid("the name of a topic is needed")
 
@@ -283,7 +292,10 @@ def _topic_partitions(
         partition for partition in topic_partitions if not partitions or partition[1] in partitions
     ]
     if not wanted or len(wanted) < len(set(partitions)):
-        raise NotFound(f"topic {name} has {len(topic_partitions)} partitions, not those")
+        raise NotFound(
+            f"topic {name} has {len(topic_partitions)} partitions, so a given --partition "
+            "does not exist"
+        )
     return wanted
 
 
@@ -465,9 +477,9 @@ def replace(
 @click.option(
     "--recreate-lost",
     is_flag=True,
-    help="Give up the records of partitions whose only replica was in the lost directory. They "
-    "begin again, empty and at offset 0, unless they are tiered or moving. Groups read "
-    "them from there.",
+    help="Give up the records of partitions whose only replica was in the lost directory. These "
+    "partitions restart empty at offset 0, unless they are tiered or moving. Consumer groups "
+    "read them from their new start.",
 )
 @until_moved
 @dry_run_option("Only show the partitions that the broker is to have.")
@@ -514,7 +526,7 @@ def re_replicate(
 
 @click.command(epilog="Example: quorate broker remove 4")
 @click.argument("broker", type=click.IntRange(0), metavar="ID", shell_complete=complete_brokers)
-@dry_run_option("Only check that it is stopped, and has neither partitions nor a vote.")
+@dry_run_option("Only check that the broker is stopped, and has neither partitions nor a vote.")
 @output_option
 @target_options
 def remove(broker: int, dry_run: bool, output: str, target: Target) -> None:

@@ -37,7 +37,8 @@ def registry() -> None:
 @click.option(
     "--replication-factor",
     type=click.IntRange(1, 7),
-    help="Of that topic, if it is created.  [default: 3, or as many as there are brokers]",
+    help="Replication factor of the schemas' topic, if it is created. [default: 3, or the number "
+    "of brokers if that is less]",
 )
 @listener_options(8081)
 @output_option

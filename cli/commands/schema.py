@@ -147,7 +147,11 @@ def _row(entry: SchemaEntry) -> dict[str, Any]:
 )
 @click.argument("subject", type=Subject(), required=False)
 @click.option("--prefix", default="", help="Only subjects that start with this.")
-@click.option("--deleted", is_flag=True, help="Also what is deleted, but not permanently.")
+@click.option(
+    "--deleted",
+    is_flag=True,
+    help="Include subjects and versions that are deleted, but not permanently.",
+)
 @output_option
 @registry_target_options
 def list_(subject: str | None, prefix: str, deleted: bool, output: str, target: Target) -> None:
@@ -184,7 +188,7 @@ def _live_versions(client: RegistryClient, subject: str) -> list[int]:
     epilog="Example: quorate schema get orders-value > order.avsc    or: quorate schema get --id 7"
 )
 @click.argument("subject", type=Subject(), required=False)
-@click.option("--version", type=Version(), help="[default: latest]")
+@click.option("--version", type=Version(), help="The subject's version to print. [default: latest]")
 @click.option("--id", "number", type=_NUMBER, help="The schema with this id, instead of a subject.")
 @output_option
 @registry_target_options
@@ -349,7 +353,9 @@ def check_topic(topic: str, output: str, target: Target) -> None:
                 output, found, {name: name.upper() for name in review.RegistryFinding._fields}
             )
     if any(each["kind"] != "ignored" for each in found):
-        raise Failed(f"the topic {topic} would not move in whole")
+        raise Failed(
+            f"quorate's registry would skip, or not fully support, parts of the topic {topic}"
+        )
 
 
 @schema.command(epilog="Example: quorate schema check orders-value order.avsc")
@@ -357,7 +363,8 @@ def check_topic(topic: str, output: str, target: Target) -> None:
 @click.option(
     "--version",
     type=Version(),
-    help="Compare only with this version. [default: with those that the subject's level asks for]",
+    help="Compare only with this version. [default: the versions that the subject's compatibility "
+    "level requires]",
 )
 @output_option
 @registry_target_options
@@ -409,7 +416,12 @@ def _report(
 
 @schema.command(epilog="Example: quorate schema compatibility orders-value --set FULL_TRANSITIVE")
 @click.argument("subject", type=Subject(), required=False)
-@click.option("--set", "level", type=click.Choice(LEVELS, case_sensitive=False), help="Change it.")
+@click.option(
+    "--set",
+    "level",
+    type=click.Choice(LEVELS, case_sensitive=False),
+    help="Set the compatibility level.",
+)
 @output_option
 @registry_target_options
 def compatibility(subject: str | None, level: str | None, output: str, target: Target) -> None:
@@ -426,9 +438,10 @@ def compatibility(subject: str | None, level: str | None, output: str, target: T
 @click.option(
     "--permanent",
     is_flag=True,
-    help="Also forget the schemas: records that were written with them cannot be decoded any more.",
+    help="Delete the schemas permanently. Records that were written with them can no longer be "
+    "decoded.",
 )
-@dry_run_option("Only show the versions.")
+@dry_run_option("Only show the versions that would be deleted.")
 @output_option
 @registry_target_options
 def delete(

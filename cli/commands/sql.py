@@ -49,7 +49,9 @@ _OFFSET = click.IntRange(0, 2**63 - 1)
 @click.option("--start-offset", type=_OFFSET, help="Read each partition from this offset on.")
 @click.option("--end-offset", type=_OFFSET, help="Stop in each partition before this offset.")
 @click.option(
-    "--latest", is_flag=True, help="Only the latest value of each key that is not deleted."
+    "--latest",
+    is_flag=True,
+    help="Keep only the latest value of each key, and leave out deleted keys.",
 )
 @click.option("--key-format", type=click.Choice(FORMATS), default="auto", help="How keys are read.")
 @click.option(
@@ -61,33 +63,36 @@ _OFFSET = click.IntRange(0, 2**63 - 1)
     type=Setting(),
     multiple=True,
     metavar="TOPIC=COLUMNS",
-    help="Types of fields: 'orders=total decimal(9,2), paid timestamptz'. May be repeated.",
+    help="Set the types of a topic's columns, as in 'orders=total decimal(9,2), paid "
+    "timestamptz'. May be repeated.",
 )
 @click.option(
     "--sample",
     type=click.IntRange(min=0),
     default=SAMPLE,
     show_default=True,
-    help="How many records of a topic decide its columns; 0 is all. If they are too few and "
-    "nothing is printed yet, the query runs again with all.",
+    help="How many records of a topic are sampled to infer its columns; 0 samples all. If the "
+    "sample proves too small before anything is printed, the query runs again with all.",
 )
 @click.option(
     "--errors",
     type=click.Choice(ON_ERRORS),
     default="fail",
     show_default=True,
-    help="With keep, a record that does not fit is a row with _error, _raw_key and _raw_value.",
+    help="What to do with a record that does not fit the columns. With keep, it becomes a row "
+    "with _error, _raw_key and _raw_value.",
 )
 @click.option(
     "--file",
     type=UserPath(dir_okay=False),
-    help="Write to this file, which appears when whole. Its suffix or --output is the format.",
+    help="Write the result to this file, which appears only once it is complete. Its suffix or "
+    "--output chooses the format.",
 )
 @click.option(
     "--spreadsheet",
     is_flag=True,
-    help="CSV is exact, so a spreadsheet would run a cell such as =1+1 as a formula. "
-    "This puts an apostrophe before such cells, which keeps them as text.",
+    help="Put an apostrophe before CSV cells such as =1+1, which a spreadsheet would otherwise "
+    "run as formulas.",
 )
 @partial(output_option, further=("csv", "parquet"))
 @registry_option

@@ -66,13 +66,14 @@ def random_id(output: str) -> None:
 )
 @click.option("--data-dir", "data", type=UserPath(file_okay=False), help="The data directory.")
 @also_spelled("data", "--data")
-@click.option("--node-id", type=click.IntRange(0, 2**31 - 1))
+@click.option("--node-id", type=click.IntRange(0, 2**31 - 1), help="The broker's node.id.")
 @click.option("--cluster-id", required=True, help="The cluster's id, the same for all brokers.")
 @click.option(
     "--directory-id",
     metavar="HEX",
-    help="32 hexadecimal digits, or `new` for a directory that replaces a lost one; a voter gets "
-    "back its vote when it has the metadata. [default: as in --voter for this node, or a new one]",
+    help="The directory's id: 32 hexadecimal digits, or `new` for a directory that replaces a "
+    "lost one. A voter gets its vote back once it has caught up with the metadata. [default: "
+    "as in --voter for this node, or a new one]",
 )
 @click.option(
     "--voter",

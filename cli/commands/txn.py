@@ -144,7 +144,7 @@ async def _list_hanging(client: Client, longer_than_s: float | None, output: str
         first = rows[0]
         start = f"--start-offset {first['start_offset']:d}"
         abort = hint("quorate txn abort", first["topic"], first["partition"], options=start)
-        note(f"quorate: {abort} ends the first")
+        note(f"quorate: {abort} aborts the first of these transactions")
     return _unsearched(client, hanging.failures)
 
 
@@ -295,16 +295,16 @@ async def _find(client: Client, names: list[str]) -> list[DescribedTransaction |
 @click.option(
     "--start-offset",
     type=click.IntRange(0, 2**63 - 1),
-    help="The first record of the transaction, from `txn list --hanging`.",
+    help="The offset of the transaction's first record, as `txn list --hanging` shows it.",
 )
 @click.option(
     "--id",
     "name",
     shell_complete=complete_transactional_ids,
-    help="A transactional id whose open transaction is to be aborted. This excludes its producer.",
+    help="Abort the open transaction of this transactional id. This fences its producer.",
 )
-@click.option("--yes", is_flag=True, help="Do not ask.")
-@dry_run_option("Only look for the transaction.")
+@click.option("--yes", is_flag=True, help="Do not ask for confirmation.")
+@dry_run_option("Only check that the transaction can be found.")
 @output_option
 @target_options
 def abort(
@@ -361,7 +361,7 @@ async def _abort_id(client: Client, name: str, *, yes: bool, dry_run: bool) -> d
         find,
         lambda found: (
             f"Abort the transaction of {name!r}, open for {_seconds_since(found.started_ms or 0)} "
-            f"s, and exclude its producer {found.producer_id}?"
+            f"s, and fence its producer {found.producer_id}?"
         ),
         yes,
     )

@@ -63,14 +63,15 @@ def list_(output: str, target: Target) -> None:
     "mechanisms",
     type=click.Choice(TITLES),
     multiple=True,
-    help="How the user may authenticate. May be repeated. [default: both]",
+    help="A SCRAM mechanism with which the user may authenticate. May be repeated. [default: both]",
 )
 @click.option(
     "--iterations",
     type=click.IntRange(ITERATIONS_MIN, ITERATIONS_MAX),
     default=ITERATIONS_USUAL,
     show_default=True,
-    help="More of them make it slower to guess the password, and to authenticate.",
+    help="Number of SCRAM iterations. More make it slower to guess the password, and also to "
+    "authenticate.",
 )
 @password_option
 @output_option

@@ -37,14 +37,15 @@ SHOWN = ("time", "topics", "partitions", "offsets", "groups", "users", "store", 
     "topics",
     metavar="PATTERN",
     multiple=True,
-    help="Only these topics, such as 'orders*', and the schemas. May be repeated. [default: all]",
+    help="Back up only the topics that match, such as 'orders*', and the schemas. May be "
+    "repeated. [default: all]",
 )
 @click.option(
     "--exclude",
     "excluded",
     metavar="PATTERN",
     multiple=True,
-    help="Not these topics. May be repeated.",
+    help="Leave out the topics that match. May be repeated.",
 )
 @click.option("--follow", "-f", is_flag=True, help="Keep making recovery points, until Ctrl-C.")
 @click.option(
@@ -53,7 +54,8 @@ SHOWN = ("time", "topics", "partitions", "offsets", "groups", "users", "store", 
     type=Seconds(min=1, max=86_400),
     default=60.0,
     show_default=True,
-    help="With --follow: how far the backup may be behind. It warns when it is further behind.",
+    help="With --follow: how far the backup may lag behind the cluster. A warning is printed when "
+    "it lags more.",
 )
 @click.option(
     "--metrics",
@@ -63,8 +65,8 @@ SHOWN = ("time", "topics", "partitions", "offsets", "groups", "users", "store", 
 @click.option(
     "--full",
     is_flag=True,
-    help="Copy all records anew: after damage, or so that `prune` can drop the history of "
-    "compacted topics.",
+    help="Copy all records again, not only new ones. Use it after damage, or so that `prune` can "
+    "drop the history of compacted topics.",
 )
 @passphrase_option
 @store_options

@@ -40,8 +40,9 @@ def location_options(command: Command) -> Command:
         click.option(
             "--endpoint",
             metavar="URL",
-            help="The object store's server, if it is not the cloud's own. Credentials come from "
-            "the cloud's usual variables. [default: AWS_ENDPOINT_URL and the like]",
+            help="The object store's URL, if it is not the cloud provider's own service. "
+            "Credentials come from the provider's usual environment variables. [default: "
+            "AWS_ENDPOINT_URL and the like]",
         ),
         click.option("--region", help="The region of S3. [default: AWS_REGION]"),
     ]
@@ -62,7 +63,7 @@ def passphrase_option(command: Command) -> Command:
     option = click.option(
         "--passphrase-file",
         type=UserPath(dir_okay=False),
-        help="Its first line is the passphrase with which credentials are encrypted. "
+        help="A file whose first line is the passphrase with which credentials are encrypted. "
         f"[default: the passphrase in {BACKUP_PASSPHRASE_VARIABLE}]",
     )
     return passed_as("passphrase", passphrase, [option], command)
@@ -91,8 +92,9 @@ def store_options(command: Command) -> Command:
             "--store",
             "store_addresses",
             type=AddressList(),
-            help="Addresses of the brokers' key-value store. Its credentials are in the variables "
-            "of `quorate meta`. [default: the brokers' store.listener]",
+            help="Addresses of the brokers' key-value store. Its credentials come from the same "
+            "environment variables as for `quorate meta`. [default: the brokers' "
+            "store.listener]",
         ),
         click.option("--no-store", is_flag=True, help="Leave the key-value store out."),
     ]

@@ -45,7 +45,8 @@ COLUMNS = {
     metavar="NAME[=NEW]",
     multiple=True,
     help="Restore only this topic, with its schemas and its groups' offsets, under a new name if "
-    "one is given. An id chooses among deleted topics. May be repeated. [default: everything]",
+    "one is given. To choose among deleted topics of one name, give the topic's id. May be "
+    "repeated. [default: everything]",
 )
 @click.option(
     "--time",
@@ -57,7 +58,7 @@ COLUMNS = {
 @click.option(
     "--all-records",
     is_flag=True,
-    help="Also the records that retention or a trim had deleted, as far as the backup has them.",
+    help="Also restore records that retention or a trim had deleted, if the backup still has them.",
 )
 @click.option(
     "--replication-factor",
@@ -71,26 +72,31 @@ COLUMNS = {
     "configs",
     type=Setting(),
     multiple=True,
-    help="A setting of the topics in place of theirs, such as retention.ms=30d. May be repeated.",
+    help="Override a setting of the restored topics, such as retention.ms=30d. May be repeated.",
 )
 @click.option(
     "--with-setting",
     "acting",
     metavar="NAME",
     multiple=True,
-    help="Bring back a setting that is left out for its side effects, such as "
+    help="Also restore a setting that is normally left out because it has side effects, such as "
     "remote.log.storage.url. May be repeated.",
 )
-@click.option("--without-credentials", is_flag=True, help="Leave out all that is encrypted.")
+@click.option(
+    "--without-credentials",
+    is_flag=True,
+    help="Leave out everything that is encrypted, so that no passphrase is needed.",
+)
 @click.option(
     "--skip-damaged",
     is_flag=True,
-    help="Pass over damaged recovery points, and leave a gap where records are lost.",
+    help="Skip damaged recovery points, and leave a gap in the offsets where records are lost.",
 )
 @click.option(
     "--redeliver",
     is_flag=True,
-    help="A delay topic whose progress is not in the backup delivers all its records again.",
+    help="If the backup does not say which records a delay topic has delivered, let it deliver "
+    "all of them again.",
 )
 @click.option("--dry-run", is_flag=True, help="Only show the plan.")
 @passphrase_option
@@ -148,8 +154,8 @@ def restore(
     _show(output, done)
     if done["faults"]:
         raise Failed(
-            "records are missing, so the topics take no producers",
-            "the same command goes on, and --skip-damaged leaves out what is lost",
+            "records are missing, so the topics still refuse producers",
+            "repeat the command to resume, or add --skip-damaged to leave out what is lost",
         )
     if done["differences"]:
         count = len(done["differences"])

@@ -37,14 +37,18 @@ TOPIC_COLUMNS = {
 
 @click.command("list", epilog="Example: quorate backup list s3://backups/prod --topics")
 @location_options
-@click.option("--topics", is_flag=True, help="List the topics instead, also the deleted ones.")
+@click.option(
+    "--topics",
+    is_flag=True,
+    help="List the topics, including deleted ones, instead of the recovery points.",
+)
 @click.option(
     "--limit",
     "-n",
     type=click.IntRange(min=0),
     default=50,
     show_default=True,
-    help="Only the newest recovery points; 0 is all.",
+    help="List only this many of the newest recovery points; 0 lists all.",
 )
 @output_option
 def list_(location: BackupLocation, topics: bool, limit: int, output: str) -> None:
@@ -110,7 +114,7 @@ def verify(location: BackupLocation, passphrase: str | None, rate: int | None, o
     "--older-than",
     "older_than_ms",
     type=Duration(),
-    help="Keep all that a restore to any time within this duration needs, such as 30d.",
+    help="Keep everything that is needed to restore to any time in this past period, such as 30d.",
 )
 @click.option(
     "--keep",

@@ -162,8 +162,12 @@ def add(broker: int, output: str, target: Target) -> None:
 
 @voters.command(epilog="Example: quorate cluster voters remove 1")
 @click.argument("broker", type=click.IntRange(0), metavar="ID", shell_complete=complete_brokers)
-@wait_option("How long to wait until the brokers' store can do without it.", 600.0)
-@dry_run_option("Only check that it has a vote, and that the others can do without it.")
+@wait_option(
+    "How long to wait until the brokers' key-value store no longer needs this broker.", 600.0
+)
+@dry_run_option(
+    "Only check that the broker is a voter, and that the other voters can do without it."
+)
 @output_option
 @target_options
 def remove(broker: int, wait_s: float, dry_run: bool, output: str, target: Target) -> None:

@@ -60,7 +60,12 @@ def list_operations(output: str, target: Target) -> None:
     shell_complete=complete_brokers,
 )
 @click.option("--topic", help="The topic of --partition.", shell_complete=complete_topics)
-@click.option("--partition", "-p", type=click.IntRange(0), help="A partition, instead of a broker.")
+@click.option(
+    "--partition",
+    "-p",
+    type=click.IntRange(0),
+    help="Cancel the operations for this partition, instead of a broker's.",
+)
 @dry_run_option("Only show the operations that would be cancelled.")
 @output_option
 @target_options
@@ -88,7 +93,7 @@ def cancel(
     elif broker is None and topic is not None and partition is not None:
         subject = topic, partition
     else:
-        raise Invalid("either the id of a broker is needed, or --topic and --partition")
+        raise Invalid("give either the id of a broker, or --topic and --partition")
     found = run(target, cancel_operations, subject, dry_run=dry_run)
     rows = [row | {"cancelled": not dry_run} for row in found]
     emit_rows(output, rows, _SUBJECT | {"cancelled": "CANCELLED"})

@@ -76,8 +76,8 @@ class DataDirectory:
     "reports",
     multiple=True,
     type=InputFile(),
-    help="Output of this command with --output json on another survivor. May be repeated: give "
-    "all of them. This prevents forcing a copy that is behind another one, and abandoning "
+    help="A file with this command's --output json from another surviving broker. Repeat it for "
+    "every survivor. This prevents forcing a copy that is behind another one, and abandoning "
     "survivors.",
 )
 @click.option(
@@ -89,16 +89,16 @@ class DataDirectory:
 @click.option(
     "--accept-missing-objects",
     is_flag=True,
-    help="Give up damaged records of a tiered partition whose copy in the object store cannot be "
-    "read.",
+    help="Drop the damaged records of a tiered partition if their copy in the object store cannot "
+    "be read.",
 )
 @click.option(
     "--follow",
     "leader",
     type=InputFile(),
     help="Follow a recovery that was forced on another broker, given its report "
-    "(recovery-TIME.json in its directory). Copies of the recovered groups go out of service "
-    "here.",
+    "(recovery-TIME.json in its directory). This broker's old copies of the recovered groups "
+    "are taken out of service.",
 )
 @click.option(
     "--restored-as",

@@ -10,8 +10,8 @@ from partitions.tools.errors import Failed
 
 
 @click.command("take-over", epilog="Example: quorate cluster take-over --dry-run")
-@dry_run_option("Only show who owns the objects, and what would follow.")
-@click.option("--force", is_flag=True, help="Take over although the owner still runs.")
+@dry_run_option("Only show who owns the objects, and what a take-over would do.")
+@click.option("--force", is_flag=True, help="Take over even if the current owner is still running.")
 @output_option
 @target_options
 def take_over(dry_run: bool, force: bool, output: str, target: Target) -> None:

@@ -243,7 +243,7 @@ def _short(part: SubtopologyRow) -> dict[str, Any]:
 @group.command(epilog="Example: quorate group delete billing")
 @groups_argument
 @click.option("--if-exists", is_flag=True, help="Succeed if a group does not exist.")
-@dry_run_option("Only check that they exist, and have no members.")
+@dry_run_option("Only check that the groups exist, and have no members.")
 @output_option
 @target_options
 def delete(

@@ -43,31 +43,38 @@ _COLUMNS = {"topic": "TOPIC", "partition": "PARTITION", "old": "OFFSET", "new": 
     shell_complete=complete_topics,
     help="A topic, or some of its partitions. May be repeated.",
 )
-@click.option("--all-topics", is_flag=True, help="All partitions with committed offsets.")
-@click.option("--to-earliest", is_flag=True, help="To the first record.")
-@click.option("--to-latest", is_flag=True, help="To the end.")
+@click.option("--all-topics", is_flag=True, help="Select all partitions with committed offsets.")
+@click.option("--to-earliest", is_flag=True, help="Move to the first record.")
+@click.option("--to-latest", is_flag=True, help="Move to the end.")
 @click.option(
-    "--to-current", is_flag=True, help="Keep the committed offset; to the end if there is none."
+    "--to-current",
+    is_flag=True,
+    help="Keep the committed offset, or move to the end if there is none.",
 )
-@click.option("--to-offset", type=click.IntRange(0, 2**63 - 1), help="To this offset.")
-@click.option("--shift-by", type=int, help="By this many offsets; backwards if negative.")
+@click.option("--to-offset", type=click.IntRange(0, 2**63 - 1), help="Move to this offset.")
+@click.option("--shift-by", type=int, help="Move by this many offsets; backwards if negative.")
 @click.option(
     "--to-datetime",
     type=MomentType(),
-    help="To the first record at or after this time: 2026-11-28T13:30 (UTC), the same with "
-    "+02:00, or milliseconds since 1970.",
+    help="Move to the first record at or after this time: 2026-11-28T13:30 (UTC), "
+    "2026-11-28T13:30+02:00, or milliseconds since 1970.",
 )
-@click.option("--by-duration", type=Duration(), help="Like --to-datetime, this long ago: 1h, PT1H.")
+@click.option(
+    "--by-duration",
+    type=Duration(),
+    help="Move to the first record at or after this long ago, such as 1h or PT1H.",
+)
 @click.option(
     "--from-file",
     type=InputFile(stdin=True),
-    help="To the offsets in a CSV of --export or of Kafka's tool. --all-groups are those in it.",
+    help="Move to the offsets in a CSV file from --export or from kafka-consumer-groups. "
+    "--all-groups then means all groups in the file.",
 )
 @click.option(
     "--export",
     is_flag=True,
-    help="Print the new offsets as CSV: topic,partition,offset, after the group if there are "
-    "several.",
+    help="Print the new offsets as CSV: topic,partition,offset. With several groups, each row "
+    "begins with the group.",
 )
 @click.option(
     "--execute/--dry-run", default=False, help="Apply the change. [default: only show it]"

@@ -26,7 +26,9 @@ _NODES: Final = (
         "over SSH: [USER@]HOST[:PORT], separated by commas. [default: 3, or the system's own]",
     ),
     click.option(
-        "--nodes-file", type=InputFile(), help="A file with such machines, one on each line."
+        "--nodes-file",
+        type=InputFile(),
+        help="A file with machines to reach over SSH, one [USER@]HOST[:PORT] on each line.",
     ),
 )
 _SSH: Final = {
@@ -34,18 +36,21 @@ _SSH: Final = {
         "--username", "user", help="The user on the machines. [default: as for `ssh`]"
     ),
     "port": click.option(
-        "--ssh-port", "port", type=click.IntRange(1, 65_535), help="[default: as for `ssh`]"
+        "--ssh-port",
+        "port",
+        type=click.IntRange(1, 65_535),
+        help="The machines' SSH port. [default: as for `ssh`]",
     ),
     "key": click.option(
         "--ssh-private-key",
         "key",
         type=InputFile(),
-        help="[default: the keys of the SSH agent and of ~/.ssh]",
+        help="The private key for SSH. [default: the keys of the SSH agent and of ~/.ssh]",
     ),
     "known_hosts": click.option(
         "--known-hosts",
         type=InputFile(),
-        help="The file with the machines' keys. [default: ~/.ssh/known_hosts]",
+        help="The file with the machines' host keys. [default: ~/.ssh/known_hosts]",
     ),
     "checks_host_keys": click.option(
         "--strict-host-key-checking/--no-strict-host-key-checking",
@@ -62,16 +67,16 @@ _SSH: Final = {
         type=Seconds(5, 3600),
         default=30.0,
         show_default=True,
-        help="After this many seconds without contact, the run fails, and the machine ends its "
-        "faults and its node by itself.",
+        help="After this many seconds without contact, the run fails, and the machine heals its "
+        "faults and stops its node by itself.",
     ),
     "uploads": click.option(
         "--upload",
         "uploads",
         type=UserPath(exists=True),
         multiple=True,
-        help="A file or directory that the nodes' commands name, to copy to each machine. May be "
-        "repeated.",
+        help="Copy this file or directory, which the nodes' commands refer to, to each machine. "
+        "May be repeated.",
     ),
     "directory": click.option(
         "--remote-directory",
@@ -81,7 +86,10 @@ _SSH: Final = {
         help="Where each machine gets a new directory for the run.",
     ),
     "keeps_data": click.option(
-        "--keep-data", "keeps_data", is_flag=True, help="Leave that directory on the machines."
+        "--keep-data",
+        "keeps_data",
+        is_flag=True,
+        help="Keep the run's directory on each machine afterwards.",
     ),
 }
 """Each SSH option is keyed by the field of `Ssh` that it sets."""

@@ -29,8 +29,18 @@ COLUMNS: Final = {
 
 @click.command(epilog="Example: quorate jepsen mutants ack-before-sync --times 5")
 @click.argument("names", nargs=-1, type=choice("jepsen.mutants:MUTANTS"), metavar="[MUTANT]...")
-@click.option("--level", type=click.Choice(["simulated", "live"]), help="[default: both]")
-@click.option("--times", type=click.IntRange(1), default=3, show_default=True)
+@click.option(
+    "--level",
+    type=click.Choice(["simulated", "live"]),
+    help="Run only the simulated trials, or only those with real processes. [default: both]",
+)
+@click.option(
+    "--times",
+    type=click.IntRange(1),
+    default=3,
+    show_default=True,
+    help="How many times to repeat each trial.",
+)
 @store_option
 @output_option
 def mutants(names: Sequence[str], level: str | None, times: int, store: Path, output: str) -> None:

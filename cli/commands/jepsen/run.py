@@ -68,13 +68,14 @@ start_timeout_option: Final = click.option(
     "--start-timeout",
     "start_timeout_s",
     type=Seconds(1, 3600),
-    help="Seconds that a node may take to serve, at first and after a fault. [default: 60]",
+    help="Seconds that a node may take to become ready, at its first start and after a fault. "
+    "[default: 60]",
 )
 client_config_option: Final = click.option(
     "--client-config",
     type=InputFile(),
-    help="With --system kafka-compatible: the clients' TLS and credentials, in a file of Java's "
-    "clients or of librdkafka's. The brokers' addresses are not taken from it.",
+    help="With --system kafka-compatible: a Java or librdkafka client's settings file with TLS "
+    "and credentials. The brokers' addresses are not taken from it.",
 )
 
 
@@ -140,26 +141,29 @@ def _preset(ctx: click.Context, param: click.Parameter, name: str | None) -> Non
     "nemeses",
     default="kill,pause,partition,slow,loss",
     show_default=True,
-    help="Faults to inject, separated by commas; a random selection each time, and each one "
-    "that you name at least once. `none`: no faults. "
-    "`partition:ring` is always this kind of partition.",
+    help="Faults to inject, separated by commas. They are picked at random, and each one that you "
+    "name occurs at least once. `none` injects no faults. `partition:ring` always injects "
+    "that kind of partition.",
 )
 @click.option(
     "--links",
     type=choice("jepsen.links.kinds:KINDS"),
     help="How network links are broken: `namespaces` need root, `proxies` do not. [default: "
-    "what can do most of the faults here, `namespaces` if both can]",
+    "whichever can inject more of the faults here; `namespaces` in a tie]",
 )
 @machine_options
 @client_config_option
 @start_timeout_option
-@time_limit_option(help="Seconds of random faults. Named faults that are missing follow.")
+@time_limit_option(
+    help="Seconds of random faults. Named faults that have not occurred by then are injected "
+    "afterwards."
+)
 @click.option(
     "--each",
     "each_s",
     type=Seconds(1, WEEK_S),
-    help="Instead of random faults: each fault in turn, for this many seconds. --time-limit has no "
-    "effect then.",
+    help="Instead of random faults, inject each fault in turn, for this many seconds. "
+    "--time-limit then has no effect.",
 )
 @click.option(
     "--pace",
@@ -169,13 +173,19 @@ def _preset(ctx: click.Context, param: click.Parameter, name: str | None) -> Non
     help="Speed of the faults. With 5, they come five times as often and last a fifth of the time.",
 )
 @click.option("--seed", type=int, help="Seed of the random faults. [default: random, and printed]")
-@click.option("--clients", type=click.IntRange(1, 100), default=5, show_default=True)
+@click.option(
+    "--clients",
+    type=click.IntRange(1, 100),
+    default=5,
+    show_default=True,
+    help="Number of concurrent clients.",
+)
 @click.option(
     "--rate",
     type=Number(0.1, 100_000),
     default=200.0,
     show_default=True,
-    help="Operations per second.",
+    help="Operations per second, of all clients together.",
 )
 @click.option("--fail-fast", is_flag=True, help="Stop at the first anomaly.")
 @mutant_option

@@ -85,7 +85,7 @@ class Faults(ParamType[tuple[str, ...]]):
 @click.option(
     "--nemesis",
     type=Faults(),
-    help="Instead of scenarios: a random selection of these faults each time.",
+    help="Instead of scenarios, inject a random selection of these faults in each run.",
 )
 @click.option(
     "--seeds", type=click.IntRange(1), default=1, show_default=True, help="Number of seeds."
@@ -94,10 +94,15 @@ class Faults(ParamType[tuple[str, ...]]):
     "--time-limit",
     "time_limit_s",
     type=Seconds(0, min_open=True),
-    help="Instead of --seeds: take one seed after the other for so long.",
+    help="Instead of --seeds, try one seed after another for this long.",
 )
 @click.option("--seed", type=int, help="The first seed. [default: random, and printed]")
-@click.option("--only", type=Numbers(), help="Inject only the faults of a seed with these numbers.")
+@click.option(
+    "--only",
+    type=Numbers(),
+    help="Of the faults that a seed schedules, inject only those with these numbers, counted from "
+    "0.",
+)
 @mutant_option
 @click.option(
     "--processes",

@@ -40,8 +40,8 @@ def _json(ctx: click.Context, param: click.Parameter, text: str | None) -> Any:
 @click.option(
     "--workload",
     type=choice("jepsen.analysis:NAMES"),
-    help="The workload of a history file: one of `run`, or list-append, cas-register, "
-    "multi-register, mutex or set-full.",
+    help="The workload that a history file records: any workload of `run`, or list-append, "
+    "cas-register, multi-register, mutex or set-full.",
 )
 @model_option
 @click.option(
@@ -78,7 +78,9 @@ def analyze(
     from jepsen.workloads import odd_values
 
     if junit is not None and junit.exists() and junit.samefile(path):
-        raise click.BadParameter("that is the history", param_hint="'--junit'")
+        raise click.BadParameter(
+            "it names the history itself, which would be overwritten", param_hint="'--junit'"
+        )
     results = JUnitFile(junit)
     stored = _stored(path, workload) if path.is_dir() else {}
     options = _options(stored.get("workload", workload), model or stored.get(MODEL), initial)
@@ -190,7 +192,13 @@ def list_(store: Path, output: str) -> None:
 @click.command(epilog="Example: quorate jepsen serve --port 8080")
 @store_option
 @click.option("--host", default="127.0.0.1", show_default=True, help="Address to listen on.")
-@click.option("--port", type=click.IntRange(0, 65535), default=8080, show_default=True)
+@click.option(
+    "--port",
+    type=click.IntRange(0, 65535),
+    default=8080,
+    show_default=True,
+    help="Port to listen on.",
+)
 def serve(store: Path, host: str, port: int) -> None:
     """Serve the stored runs and their reports over HTTP."""
     from jepsen.clients.client import Unsuitable

@@ -107,9 +107,10 @@ model_option = click.option(
     "--consistency-model",
     "model",
     type=choice("jepsen.checkers.transactions.isolation:MODELS"),
-    help="What the system promises for transactions, by Elle's names: read-uncommitted, "
-    "read-committed, repeatable-read, snapshot-isolation, serializable... Anomalies that it allows "
-    "are only counted. [default: strict-serializable]",
+    help="The isolation that the system promises for transactions, by Elle's names: "
+    "read-uncommitted, read-committed, repeatable-read, snapshot-isolation, serializable... "
+    "Anomalies that this model allows are counted, but do not fail the run. [default: "
+    "strict-serializable]",
 )
 store_option = click.option(
     "--store",

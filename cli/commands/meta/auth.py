@@ -90,7 +90,7 @@ def add_user(name: str, no_password: bool, output: str, members: StoreTarget) ->
 
 @_command(user, "delete", "alice")
 @click.argument("name")
-@dry_run_option("Only show its roles.")
+@dry_run_option("Only show the user's roles.")
 def delete_user(name: str, dry_run: bool, output: str, members: StoreTarget) -> None:
     """Delete a user, which ends its authenticated sessions."""
     if dry_run:
@@ -117,7 +117,7 @@ def passwd(name: str, output: str, members: StoreTarget) -> None:
     "-d",
     "directory",
     type=UserPath(exists=True, file_okay=False),
-    help="Its data directory, instead of --config.",
+    help="The stopped broker's data directory, instead of --config.",
 )
 @dry_run_option("Only check that the password can be reset in this directory.")
 @output_option
@@ -197,7 +197,7 @@ def add_role(name: str, output: str, members: StoreTarget) -> None:
 
 @_command(role, "delete", "jobs")
 @click.argument("name")
-@dry_run_option("Only count its permissions.")
+@dry_run_option("Only count the role's permissions.")
 def delete_role(name: str, dry_run: bool, output: str, members: StoreTarget) -> None:
     """Delete a role, and revoke it from all users who have it."""
     if dry_run:

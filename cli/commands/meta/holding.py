@@ -33,7 +33,8 @@ ttl_option = click.option(
     type=Amount(SECONDS, min=1),
     default=10,
     show_default=True,
-    help="If this machine fails or is cut off, others can take over after this time.",
+    help="The lease's time-to-live. If this machine fails or is cut off, others can take over "
+    "after this time.",
 )
 _WITH_COMMAND = {"allow_interspersed_args": False}
 
@@ -81,7 +82,7 @@ def lock(
 @click.option(
     "--value",
     type=click.UNPROCESSED,
-    help="The leader's value that others can read. [default: this host's name]",
+    help="The value that others can read while this process leads. [default: this host's name]",
 )
 @click.option(
     "--show",

@@ -31,8 +31,8 @@ max_age_option = click.option(
     "--max-age",
     type=Seconds(min=0),
     default=0.0,
-    help="Accept a response that is stale by this much; inf: any member responds, without a "
-    "majority.",
+    help="Accept a response that is stale by up to this long. With inf, any member responds, even "
+    "without a majority.",
 )
 
 
@@ -78,7 +78,7 @@ def put(key: str, value: str, lease: int | None, output: str, members: StoreTarg
     type=click.UNPROCESSED,
     help="Delete all keys with this prefix; '' deletes every key.",
 )
-@dry_run_option("Only count the keys.")
+@dry_run_option("Only count the keys that would be deleted.")
 @output_option
 @members_options
 def delete(

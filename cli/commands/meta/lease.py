@@ -48,7 +48,7 @@ def grant(seconds: int, output: str, members: StoreTarget) -> None:
 
 @lease.command(epilog="Example: quorate meta lease revoke 1958226479328403")
 @click.argument("lease", type=LEASE)
-@dry_run_option("Only count its keys.")
+@dry_run_option("Only count the keys that would be deleted.")
 @output_option
 @members_options
 def revoke(lease: int, dry_run: bool, output: str, members: StoreTarget) -> None:

@@ -34,8 +34,9 @@ from partitions.tools.errors import Invalid
     "reports",
     multiple=True,
     type=InputFile(),
-    help="Output of this command with --output json on another survivor. May be repeated: give "
-    "all of them. This prevents forcing a copy that is behind another one, or without need.",
+    help="A file with this command's --output json from another survivor. Repeat it for every "
+    "survivor. This prevents a needless recovery, and forcing a copy that is behind another "
+    "one.",
 )
 @click.option(
     "--accept-worse-copy",

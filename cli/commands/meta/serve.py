@@ -42,10 +42,10 @@ if TYPE_CHECKING:
 
 DESCRIPTORS_MAX = 2**20
 _TLS_FILES = {
-    "cert-file": "Use TLS, with the certificate in this PEM file. Between members it needs the URI "
-    "quorate:member.",
+    "cert-file": "Use TLS, with the certificate in this PEM file. For connections between members, "
+    "the certificate must have the URI quorate:member.",
     "key-file": "The private key of --cert-file, if it is in another file.",
-    "trusted-ca-file": "The CAs of other members and of clients.",
+    "trusted-ca-file": "The CAs that sign the certificates of other members and of clients.",
 }
 _TLS_NAMES = ("cert_file", "key_file", "trusted_ca_file", "client_cert_auth")
 
@@ -64,24 +64,28 @@ def tls_options(command: Command) -> Command:
         click.option(
             "--client-cert-auth",
             is_flag=True,
-            help="Clients need a certificate, whose common name is their user.",
+            help="Require a certificate from clients. Its common name is their user name.",
         ),
         *[
             click.option(
-                f"--peer-{name}", type=PEM_FILE, help=f"At --address, instead of --{name}."
+                f"--peer-{name}",
+                type=PEM_FILE,
+                help=f"Use this file instead of --{name}, only for connections at --address.",
             )
             for name in _TLS_FILES
         ],
         click.option(
             "--peer-client-cert-auth",
             is_flag=True,
-            help="As --client-cert-auth, only at --address. Members always need a certificate.",
+            help="Like --client-cert-auth, but only at --address. Members always need a "
+            "certificate.",
         ),
         click.option(
             "--peer-cert-allowed-cn",
             multiple=True,
             metavar="NAME",
-            help="Certificates with this common name are those of members, too. May be repeated.",
+            help="Also accept certificates with this common name as those of members. May be "
+            "repeated.",
         ),
         click.option(
             "--tls-optional",
@@ -151,8 +155,8 @@ def _ports_tls(given: dict[str, Any]) -> PortsTls:
     "moves",
     multiple=True,
     metavar="OLD=NEW",
-    help="A member has moved from this address to that one while the store was stopped. Give all "
-    "members all moves, for one start.",
+    help="Tell the store that a member's address changed from OLD to NEW while the store was "
+    "stopped. Give every member all the moves, for one start only.",
 )
 @click.option(
     "--etcd",
@@ -165,8 +169,8 @@ def _ports_tls(given: dict[str, Any]) -> PortsTls:
     "advertise",
     default="",
     metavar="URL",
-    help="The URL that the list of members gives to clients of etcd's API, if they do not reach "
-    "this member at --etcd (containers, proxies).",
+    help="The URL that etcd's member list advertises for this member, if clients cannot reach it "
+    "at --etcd (containers, proxies).",
 )
 @click.option(
     "--metrics",
@@ -195,7 +199,8 @@ def _ports_tls(given: dict[str, Any]) -> PortsTls:
     default=1_000_000,
     show_default=True,
     metavar="KEYS",
-    help="Maximum keys in the ranges of a transaction; all members pause while they look at them.",
+    help="Maximum number of keys in the ranges of one transaction. All members pause while they "
+    "scan these keys.",
 )
 @click.option(
     "--max-watches",
@@ -203,7 +208,8 @@ def _ports_tls(given: dict[str, Any]) -> PortsTls:
     default=1_000_000,
     show_default=True,
     metavar="WATCHES",
-    help="Maximum watches of this member's clients; each takes about a kilobyte.",
+    help="Maximum number of watches that this member's clients may have. Each takes about a "
+    "kilobyte.",
 )
 @click.option(
     "--max-pending",

@@ -102,7 +102,7 @@ def _save_directory(directory: Path, file: Path) -> Saved:
     type=AddressText(),
     default=DEFAULT_META,
     show_default=True,
-    help="Address of that member.",
+    help="Address of the new store's first member.",
 )
 @output_option
 def restore(file: Path, directory: Path, address: Address, output: str) -> None:

@@ -51,7 +51,9 @@ _VALUE = formatter("%s")
     "quorate queue dead-letters thumbnails --replay",
 )
 @click.argument("name", shell_complete=complete_topics)
-@click.option("--replay", is_flag=True, help="Send each back to the partition that it came from.")
+@click.option(
+    "--replay", is_flag=True, help="Send each dead letter back to the partition that it came from."
+)
 @dry_run_option("With --replay: only print what would be sent again.")
 @decode_option
 @output_option

@@ -59,15 +59,16 @@ queue.add_command(dead_letters)
     type=click.IntRange(1, 100_000),
     default=1,
     show_default=True,
-    help="Number of partitions. One serves many workers. If there are more partitions than "
-    "workers, each partition has one worker, and the others do not help it.",
+    help="Number of partitions. One partition can serve many workers. If there are more "
+    "partitions than workers, each partition has only one worker, and idle workers do not "
+    "help with it.",
 )
 @settings_options
 @click.option(
     "--if-not-exists",
     is_flag=True,
-    help="If the queue exists, set what is given, and --deliveries and --lock also to their "
-    "defaults.",
+    help="Succeed if the queue exists, and apply the given settings to it. --deliveries and "
+    "--lock are reset to their defaults unless you give them.",
 )
 @output_option
 @target_options

@@ -28,30 +28,32 @@ def settings_options(command: Command) -> Command:
         click.option(
             "--deliveries",
             type=click.IntRange(2, 25),
-            help="How often a message is delivered before it goes to the dead letters. [a new "
-            "queue: 5]",
+            help="How many times a message is delivered before it becomes a dead letter. [default "
+            "for a new queue: 5]",
         ),
         click.option(
             "--lock",
             type=Seconds(1, 3600),
-            help="When others get the messages of a worker that hangs. Workers renew their locks, "
-            "so commands may take longer. [a new queue: 30]",
+            help="How long a message stays locked by a worker that hangs, before other workers "
+            "get it. Workers renew their locks, so commands may take longer. [default for a "
+            "new queue: 30]",
         ),
         click.option(
             "--backoff",
             type=Seconds(0, 86_400),
-            help="The pause after a message's first delivery has failed, such as 10s. Other "
-            "messages go on meanwhile. [a new queue: 0, no pauses]",
+            help="The pause before a message is retried after its first failed delivery, such as "
+            "10s. Other messages are not held up. [default for a new queue: 0, no pauses]",
         ),
         click.option(
             "--backoff-factor",
             type=Number(1, 100),
-            help="How many times longer each further pause is. [a new queue: 2]",
+            help="The factor by which the pause grows with each further failure. [default for a "
+            "new queue: 2]",
         ),
         click.option(
             "--backoff-max",
             type=Seconds(0, 86_400),
-            help="The length at which the pauses stop growing. [a new queue: 15m]",
+            help="The longest pause before a retry. [default for a new queue: 15m]",
         ),
     ]
     return passed_as("settings", _settings, options, command)

@@ -53,8 +53,8 @@ queue is empty, and repeats that at the same interval."""
     "--until-end",
     "-e",
     is_flag=True,
-    help="Stop when every message is done, also by others. It waits for messages in backoff, but "
-    "not for delayed ones.",
+    help="Stop when every message is done, by this worker or by others. It waits for messages in "
+    "backoff, but not for delayed ones.",
 )
 @target_options
 def work(
@@ -64,7 +64,7 @@ def work(
     until_end: bool,
     target: Target,
 ) -> None:
-    """Run a command for each message, which is its standard input.
+    """Run a command for each message, with the message as its standard input.
 
     \b
     Exit code 0    the message is done
@@ -75,15 +75,15 @@ def work(
 
     The command's environment has MESSAGE_KEY, MESSAGE_DELIVERY (1 at first), MESSAGE_PARTITION,
     MESSAGE_OFFSET, MESSAGE_TIMESTAMP_MS, and MESSAGE_HEADER_TYPE for a header `type`. A key or
-    header that is too large for it, or has a zero byte, is left out.
+    header that is too large for the environment, or has a zero byte, is left out.
 
-    A command that cannot start uses up no delivery. The worker waits if this machine is short of
-    processes or memory, and ends otherwise.
+    If the command cannot be started, that does not count as a delivery. The worker then waits if
+    this machine is short of processes or memory, and otherwise exits.
 
     No one else gets the message while the command runs, however long that takes. If the worker
-    cannot renew the lock, for example when it is cut off from the brokers, it ends the command with
-    all its children. If the worker is killed, others get the message at once. Ctrl-C and SIGTERM
-    let the commands that run finish; a second one, or any other signal, ends them.
+    cannot renew the lock, for example when it is cut off from the brokers, it terminates the
+    command and all its children. If the worker is killed, others get the message at once. Ctrl-C
+    and SIGTERM let the running commands finish; a second one, or any other signal, terminates them.
     """
     if reason := obstacle(command[0]):
         raise Invalid(reason)

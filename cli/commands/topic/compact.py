@@ -27,7 +27,7 @@ COLUMNS = {
 
 @click.command(epilog="Example: quorate topic compact users --now")
 @click.argument("name", shell_complete=complete_topics)
-@click.option("--now", is_flag=True, help="Compact everything that is there, and wait for it.")
+@click.option("--now", is_flag=True, help="Compact the topic now, and wait until that is done.")
 @wait_option("How long to wait with --now.")
 @dry_run_option("With --now: only show how much is to be compacted.")
 @output_option

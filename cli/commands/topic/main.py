@@ -227,7 +227,7 @@ def _emit_tables(rows: list[PartitionRow], columns: dict[str, str]) -> None:
         why = (
             "that takes the permission DESCRIBE_CONFIGS"
             if kind == Denied.kind
-            else "no broker tells them"
+            else "no broker has reported them"
         )
         note(f"quorate: settings are not shown: {why}")
 
@@ -265,7 +265,7 @@ def _with_tiers(row: dict[str, Any]) -> dict[str, Any]:
     "names", "--topic", nargs=-1, required=True, metavar="NAME...", shell_complete=complete_topics
 )
 @click.option("--if-exists", is_flag=True, help="Succeed if a topic does not exist.")
-@dry_run_option("Only check that they exist, and that you may delete them.")
+@dry_run_option("Only check that the topics exist, and that you may delete them.")
 @output_option
 @target_options
 def delete(

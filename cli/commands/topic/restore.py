@@ -41,8 +41,8 @@ _TIME_MS_MAX = 253_402_300_799_000
     "--list",
     "lists",
     is_flag=True,
-    help="Only list the topics in the store, or those called SOURCE. Without SOURCE, the time is "
-    "that of the first partition.",
+    help="Only list the topics in the object store, or those called SOURCE. Without SOURCE, "
+    "NEWEST RECORD is taken from each topic's first partition only.",
 )
 @click.option("--as", "name", metavar="NAME", help="The new topic's name. [default: the source's]")
 @click.option(
@@ -58,10 +58,10 @@ _TIME_MS_MAX = 253_402_300_799_000
     type=Setting(),
     multiple=True,
     shell_complete=complete_assignments,
-    help="A setting in place of the source's, for example retention.ms=-1. May be repeated.",
+    help="Override a setting of the source topic, for example retention.ms=-1. May be repeated.",
 )
 @click.option("--dry-run", is_flag=True, help="Only show where each partition would end.")
-@wait_option("How long to wait for the copies.")
+@wait_option("How long to wait until the objects are copied.")
 @output_option
 @target_options
 def restore(

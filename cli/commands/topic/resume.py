@@ -36,8 +36,12 @@ COLUMNS = {
 @name_argument("name", "--topic", shell_complete=complete_topics)
 @partitions_option("A partition to resume.")
 @dry_run_option("Only show what would be deleted.")
-@click.option("--discard", is_flag=True, help="Delete those objects. This cannot be undone.")
-@wait_option("How long to wait until the leaders go on.")
+@click.option(
+    "--discard",
+    is_flag=True,
+    help="Delete the objects that block the uploads. This cannot be undone.",
+)
+@wait_option("How long to wait until the leaders resume their uploads.")
 @output_option
 @target_options
 def resume(
@@ -93,7 +97,10 @@ async def end_stops(
         save = hint("quorate topic restore", first.folder, options="--as NAME -c retention.ms=-1")
         note(f"quorate: partition {min(found)} is stopped: {first.reason}")
         note(f"quorate: to keep the stored records, first run {save}")
-        note("quorate: in a clone, they are the original's, which loses them by --discard")
+        note(
+            "quorate: in a clone, these records belong to the original cluster, which would "
+            "lose them with --discard"
+        )
     elif left:
         text = f"{len(left)} of {len(found)} partitions are still stopped: {left[min(left)].reason}"
         raise TimedOut(text)
