@@ -1,19 +1,22 @@
 """Metrics and health checks of a broker.
 
 A broker with the setting `admin.listener` serves HTTP there: GET `/metrics` (Prometheus' text
-format, or OpenMetrics on request), `/livez` and `/readyz`. Sockets and time-outs are in
-`partitions.server.host.admin`; everything here is synchronous.
+format, or OpenMetrics on request), `/livez`, `/readyz`, `/cluster` and `/can-stop`. Sockets and
+timeouts are in `partitions.server.host.admin`; everything here is synchronous.
 
-- `exported_metrics`: every metric's name, type, labels and meaning. A scrape writes only these, and
-  docs/reference/metrics.md is generated from it.
-- `requests`: the counters that sessions keep. Other metrics are plain integers, counted where the
-  event happens and read by the scrape.
-- `sources`: the objects that a scrape reads; `collector` makes the rows of all sections, with
-  `groups` for one of them; `raftlog.metrics` writes rows as text.
-- `high_watermarks`: what other brokers are asked before a scrape, for the lag of groups.
-- `health`: is the broker ready, and if not, why. `warnings`: what is wrong although it works.
-- `outages`: what clients would be refused now.
-- `http`: the HTTP protocol, on bytes.
+- `exported_metrics` and `group_metrics` define each metric's name, type, labels and meaning. A
+  scrape writes no other metrics, and docs/reference/metrics.md is generated from the definitions.
+- `requests` has the counters that sessions keep. Other metrics are plain integers, counted where
+  the event happens and read by the scrape.
+- `sources` names the objects that a scrape reads. `collector` turns them into rows, one for each
+  combination of labels, and `raftlog.metrics` writes the rows as text.
+- `compaction`, `delays`, `disk_reads`, `disk_writes`, `groups`, `share_groups`, `stored_data` and
+  `tiering` each collect the rows of one subject.
+- `high_watermarks` fetches offsets from other brokers before a scrape, for the lag of groups.
+- `health` decides whether the broker is ready. `warnings` describes what is wrong although the
+  broker works, and `outages` which requests it would reject now.
+- `http` parses HTTP, and `endpoints` answers each path, with `membership` for `/cluster` and
+  `stopping` for `/can-stop`.
 
 Rules: nothing is counted per record. A scrape is made in pieces, so that it does not block the
 event loop. A metric with labels has a limited number of rows (`collector`), which bounds the size

@@ -1,4 +1,8 @@
-"""The rows of all metrics, by section: a function per section turns the totals into rows."""
+"""Collects a broker's metrics for a Prometheus scrape.
+
+One function for each section turns the broker's counters into rows. A row is one sample: a
+combination of label values, and its value.
+"""
 
 from __future__ import annotations
 
@@ -33,8 +37,11 @@ TABLE = MetricTable(*SECTIONS, *STORE_SECTIONS)
 
 
 def prepare(sources: Sources, on_done: Callable[[], None]) -> Iterator[None]:
-    """Ask other brokers for what a scrape needs; yields where other tasks may run. The scrape
-    should begin when `on_done` is called."""
+    """Fetch the offsets that the lag metrics need from other brokers, before a scrape.
+
+    The generator yields wherever the event loop may run other tasks. Begin the scrape when
+    `on_done` is called.
+    """
     read: set[int] = set()
     uncommitted: set[int] = set()
     yield from groups.find_partitions(sources, read, uncommitted)
@@ -45,12 +52,12 @@ def prepare(sources: Sources, on_done: Callable[[], None]) -> Iterator[None]:
 
 
 def scrape(sources: Sources, *, openmetrics: bool) -> Iterator[bytes]:
-    """A scrape's text, in pieces; other tasks may run between two of them."""
+    """Yield the text of a scrape in pieces. The caller may run other tasks between two pieces."""
     return pieces(TABLE, collect(sources), openmetrics=openmetrics)
 
 
 def collect(sources: Sources) -> Iterator[MetricRows | None]:
-    """Every metric's rows; None where other tasks may run."""
+    """Yield the rows of every metric, and None wherever the event loop may run other tasks."""
     seen, seen_groups, shares = (
         PartitionTotals(),
         groups.GroupTotals(),
@@ -149,7 +156,7 @@ def _milliseconds(throttles: list[QuotaThrottle]) -> list[Row]:
 
 
 def error_name(code: int) -> str:
-    """Kafka's name of an error code, or its number if it is unknown."""
+    """Return Kafka's name for an error code, or the number as text if the code is unknown."""
     try:
         return ErrorCode(code).name
     except ValueError:
@@ -346,6 +353,8 @@ def _cluster(sources: Sources) -> Iterator[MetricRows]:
     yield one("quorate_brokers_fenced", len(image.brokers) - unfenced)
     yield one("quorate_cluster_topics", len(image.topics))
     yield one("quorate_cluster_partitions", len(image.groups))
+    # Only the controller counts partitions without a leader, so that a sum over all brokers counts
+    # each partition once.
     leaders = (sources.leader(group) for group in image.groups) if active else ()
     missing = sum(leader is None or leader.node not in live for leader in leaders)
     yield one("quorate_cluster_partitions_offline", missing)

@@ -1,4 +1,4 @@
-"""The rows of compaction's metrics."""
+"""Collects the metrics of log compaction for a scrape."""
 
 from __future__ import annotations
 
@@ -8,13 +8,16 @@ from partitions.replicas.compaction import CompactedPartition, Compactions
 from raftlog.metrics.exposition import MetricRows, Value, one
 
 PARTITIONS_MAX = 2000
-"""Partitions with rows of their own."""
+"""At most this many partitions get per-partition compaction metrics in a scrape."""
 REASON_MAX = 200
 
 
 def rows(compactions: Compactions, running: Container[int]) -> Iterator[MetricRows]:
-    """The metrics of one broker. `running` has the groups of its replicas: `compactions` knows
-    deleted ones until it looks again."""
+    """Yield the compaction metrics of this broker.
+
+    `running` holds the Raft group ids of the broker's current replicas. It filters out deleted
+    partitions, which `compactions` remembers until its next check.
+    """
     sums = compactions.statistics
     known = [each for group, each in compactions.partitions.items() if group in running]
     failed = [each for each in known if each.failure]
@@ -35,7 +38,8 @@ def rows(compactions: Compactions, running: Container[int]) -> Iterator[MetricRo
         ],
     )
     each_has: dict[str, Callable[[CompactedPartition], Value]] = {
-        # First: a scrape takes several passes, and the others must be as new as this one says.
+        # This comes first: a scrape spans several passes of the event loop, and whoever sees a
+        # compaction request completed must not get older values in the other metrics.
         "compaction_request_timestamp_seconds": lambda each: each.completed_ms / 1e3,
         "dirty_bytes": lambda each: each.found.dirty_bytes,
         "dirty_ratio": lambda each: each.dirty_ratio,

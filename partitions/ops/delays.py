@@ -1,4 +1,7 @@
-"""Metrics of delay topics, from the leaders of their partitions."""
+"""Collects the metrics of delay topics, which hold records until their delivery time.
+
+Each broker reports the partitions that it leads.
+"""
 
 from __future__ import annotations
 
@@ -10,11 +13,11 @@ from partitions.delays.replicas import DelayPartitions
 from raftlog.metrics.exposition import MetricRows, one
 
 TOPICS_MAX: Final = 1000
-"""Delay topics with rows of their own."""
+"""At most this many delay topics get per-topic metrics in a scrape."""
 
 
 def rows(delay_partitions: DelayPartitions) -> Iterator[MetricRows | None]:
-    """None where other tasks may run."""
+    """Yield the metrics of delay topics, and None wherever the event loop may run other tasks."""
     waiting, overdue, kept = Counter[str](), Counter[str](), Counter[str]()
     for delay_partition in delay_partitions.led():
         backlog = delay_partition.backlog()

@@ -1,4 +1,4 @@
-"""The metrics of reads that have to wait for the disk, and their rows."""
+"""Defines and collects the metrics of reads that have to wait for the disk."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ DISK_READS = Section("Reads from the disk", (_READS, _BYTES, _FAILURES, _QUEUED,
 
 
 def rows(pool: ReadPool) -> Iterator[MetricRows]:
-    """The metrics of one broker."""
+    """Yield the current metrics of the thread pool that reads this broker's partition files."""
     sums = pool.counters
     yield MetricRows(
         _READS.name, lambda: [(("asked",), sums.reads), (("ahead",), sums.reads_ahead)]

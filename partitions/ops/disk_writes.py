@@ -1,4 +1,4 @@
-"""The metrics of writes that are not on the disk yet, and their rows."""
+"""Defines and collects the metrics of data that is written but not yet synced to the disk."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ DISK_WRITES = Section("Writes to the disk", (_UNSYNCED, _LIMIT, _BEHIND))
 
 
 def rows(write_back: WriteBack) -> Iterator[MetricRows]:
-    """The metrics of one broker."""
+    """Yield how many bytes are unsynced, their limit, and how long writers were held back."""
     yield one(_UNSYNCED.name, write_back.unsynced_bytes)
     yield one(_LIMIT.name, write_back.limit_bytes)
     yield one(_BEHIND.name, write_back.behind_us / 1e6)

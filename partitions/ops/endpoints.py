@@ -1,4 +1,4 @@
-"""The paths of the admin port and their responses."""
+"""Maps each path of the broker's admin HTTP port to its response."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ PATHS = ("/metrics", "/livez", "/readyz", "/cluster")
 
 
 class AdminResponse(NamedTuple):
-    """A response. Other tasks may run between two pieces of the body."""
+    """An HTTP response of the admin port. Other tasks may run between two pieces of its body."""
 
     status: int
     content_type: str
@@ -22,7 +22,7 @@ class AdminResponse(NamedTuple):
 
 
 def answer(sources: Sources, request: http.HttpRequest) -> AdminResponse:
-    """The response to a GET. Its body is made lazily, as it is sent."""
+    """Return the response to a GET on the admin port. A scrape's body is generated lazily."""
     if request.path == "/metrics":
         from partitions.ops.collector import scrape  # not every broker is scraped
 
@@ -46,7 +46,10 @@ def answer(sources: Sources, request: http.HttpRequest) -> AdminResponse:
 
 
 def stop_answer(node: int, request: http.HttpRequest, risks: list[StopRisk]) -> AdminResponse:
-    """The response at `stopping.PATH`, for which the host first asks the other brokers."""
+    """Return the response to `/can-stop`: 200 if broker `node` may be stopped, otherwise 503.
+
+    The caller must first collect the `risks` from the other brokers.
+    """
     verdict = stopping.can_stop(risks, request.query)
     status = 200 if verdict else 503
     if http.JSON in request.accept:
@@ -57,10 +60,10 @@ def stop_answer(node: int, request: http.HttpRequest, risks: list[StopRisk]) -> 
 
 
 def refusal(error: http.HttpRefused) -> AdminResponse:
-    """The response to an invalid request."""
+    """Return the HTTP error response for an invalid request."""
     return text_answer(error.status, f"{error.text}\n")
 
 
 def text_answer(status: int, text: str) -> AdminResponse:
-    """A response of plain text."""
+    """Return an HTTP response with a plain text body."""
     return AdminResponse(status, http.PLAIN, iter((text.encode(),)))

@@ -25,9 +25,9 @@ KAFKA_QUOTAS = {
     "request": "request_percentage",
     "controllermutation": "controller_mutation_rate",
 }
-"""The quota of each of Kafka's metrics of throttling."""
+"""This maps the name in each of Kafka's throttle-time metrics to the quota that it reports."""
 THROTTLES_MAX = 100
-"""Clients over their quota that have rows of their own."""
+"""A scrape lists at most this many throttled clients: those with the longest waits."""
 
 _C, _G, _H = MetricKind.COUNTER, MetricKind.GAUGE, MetricKind.HISTOGRAM
 
@@ -705,7 +705,7 @@ WORKER_STARTS = Metric(
     "How often the broker's process was started. Above 1, it has ended or hung.",
 )
 WORKERS = Section("Several brokers on one machine", (WORKER_UP, WORKER_STARTS))
-"""Exported by the supervisor of `broker.workers`, not by brokers."""
+"""The supervisor process of `broker.workers` exports these metrics; the brokers do not."""
 
 SECTIONS = (
     REQUESTS,
@@ -725,4 +725,4 @@ SECTIONS = (
     PROCESS,
 )
 METRICS = MappingProxyType({m.name: m for section in SECTIONS for m in section.metrics})
-"""Every metric of a broker by name, in the order of the documentation."""
+"""This maps the name of every broker metric to its definition, in the manual's order."""

@@ -1,4 +1,4 @@
-"""The metrics of groups: part of the table in `exported_metrics`."""
+"""Defines the metrics of consumer groups and share groups, for the table in `exported_metrics`."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from partitions.coordinators.groups.share.traffic import GROUPS_MAX
 from raftlog.metrics.metric import PARTITION, Metric, MetricKind, Section, alias
 
 KAFKA_COUNTS = "kafka_server_group_coordinator_metrics_{}group_count"
-"""Kafka's names for the numbers of groups."""
+"""Kafka's metrics that count groups have this name, with the kind of group in the braces."""
 
 _C, _G = MetricKind.COUNTER, MetricKind.GAUGE
 

@@ -1,4 +1,4 @@
-"""Metrics of groups of all kinds, from this broker's coordinators."""
+"""Collects the metrics of the consumer, share and streams groups that this broker coordinates."""
 
 from __future__ import annotations
 
@@ -21,57 +21,62 @@ from raftlog.metrics.exposition import MetricRows, Row, one
 from raftlog.time_slices import slices
 
 GROUPS_MAX = 1000
-"""Groups with rows of their own, the first by name."""
+"""Only this many groups, the first in alphabetical order, get per-group metrics."""
 GROUP_ID_MAX = 255
-"""Characters; a group with a longer name has no rows."""
+"""A group whose id has more characters than this gets no per-group metrics."""
 OFFSETS_MAX = 5000
-"""Committed offsets with rows of their own, four each with the aliases."""
+"""A scrape lists at most this many committed offsets. Each takes four rows, with the aliases."""
 PAUSE_EVERY = 100
-"""Groups read before other tasks may run."""
+"""A scrape lets other tasks run each time it has read this many groups."""
 PAUSE_OFFSETS = 1000
 OTHERS = ""
-"""In `lags`, the groups without rows of their own."""
+"""`GroupTotals.lags` sums under this key the lag of all groups without per-group metrics."""
 
 
 class Position(NamedTuple):
-    """A partition that counts for the lag of a group."""
+    """The committed offset and the lag of one consumer group in one partition."""
 
     group: str
     topic: str
     partition: int
     offset: int | None
-    """None if the group has not committed there."""
+    """The committed offset is None if the group has not committed in this partition."""
     lag: int | None
-    """None if no replica of the partition has told its offsets."""
+    """The lag is None if no replica of the partition has reported its offsets yet."""
 
 
 @dataclass
 class GroupTotals:
-    """The groups that this broker coordinates."""
+    """The figures that one scrape gathers about the groups that this broker coordinates."""
 
     coordinators: dict[str, int] = field(default_factory=dict)
-    """Number of coordinators by state."""
+    """This counts the broker's group coordinators in each state, such as `loading` or `active`."""
     groups: int = 0
     states: dict[str, Counter[str]] = field(
         default_factory=lambda: {kind.name: Counter() for kind in ASSIGNED_KINDS}
     )
-    """Number of groups by state, for each kind of groups whose partitions the broker assigns."""
+    """This counts the groups in each state, for each protocol in which the broker assigns the
+    partitions."""
     members: dict[str, int] = field(default_factory=dict)
-    """At most GROUPS_MAX."""
+    """This maps a group id to its number of members, for at most GROUPS_MAX groups."""
     rebalances: dict[str, int] = field(default_factory=dict)
     lags: dict[str, int] = field(default_factory=dict)
-    """The sum of each group, including those that are not in `positions`."""
+    """This maps a group id to its total lag, including the partitions omitted from `positions`."""
     unknown_lags: int = 0
     positions: list[Position] = field(default_factory=list)
-    """At most OFFSETS_MAX; of a group that has more, those in the order of their first commit."""
+    """This holds at most OFFSETS_MAX entries. A group that does not fit whole keeps the partitions
+    in which it committed first."""
     left_out: dict[str, int] = field(default_factory=dict)
 
 
 def find_partitions(
     sources: Sources, into: set[int], without_commit: set[int] | None = None
 ) -> Iterator[None]:
-    """Collect the Raft groups of the partitions that count for a lag, and separately those in which
-    some group has not committed. Yields where others may run."""
+    """Add to `into` the Raft group id of each partition that counts for a consumer group's lag.
+
+    Partitions in which some consumer group has not committed also go into `without_commit`. The
+    generator yields wherever the event loop may run other tasks.
+    """
     partitions: dict[tuple[str, int], bool] = {}
     image, work = sources.metadata.image, 0
     for coordinator in sources.groups.by_state()[CoordinatorState.ACTIVE]:
@@ -97,7 +102,7 @@ def find_partitions(
 def _offsets_of(
     image: MetadataImage, coordinator: GroupCoordinator, group_id: str
 ) -> dict[tuple[str, int], int | None]:
-    """Return the partitions that count for a group's lag, with the committed offsets."""
+    """Map each partition that counts for a group's lag to its committed offset, or to None."""
     committed = coordinator.offsets(group_id)
     found: dict[tuple[str, int], int | None] = {
         partition: each.offset for partition, each in committed.items() if each.offset >= 0
@@ -115,13 +120,13 @@ def _offsets_of(
 
 
 def raft_group(topic: Topic | None, partition: int) -> int | None:
-    """That of a partition, if it exists."""
+    """Return the Raft group id of a partition, or None if the topic or partition does not exist."""
     exists = topic is not None and 0 <= partition < len(topic.partitions)
     return topic.partitions[partition].group if topic is not None and exists else None
 
 
 def scan_groups(sources: Sources, into: GroupTotals) -> Iterator[None]:
-    """Read every coordinator here; yields where other tasks may run."""
+    """Fill `into` from this broker's group coordinators, yielding wherever other tasks may run."""
     by_state = sources.groups.by_state()
     into.coordinators = {
         s.value: len(c) for s, c in by_state.items() if s is not CoordinatorState.CLOSED
@@ -151,7 +156,10 @@ def _read_offsets(
     coordinators: list[GroupCoordinator],
     into: GroupTotals,
 ) -> Iterator[None]:
-    """Yields after each group and each offset. The groups with rows come first, by name."""
+    """Add each consumer group's offsets and lag to `into`, yielding after each offset and group.
+
+    The groups in `first` get per-group metrics, and are read first, in alphabetical order.
+    """
     others = ((g, each) for each in coordinators for g in each.ids() if g not in into.members)
     for group_id, coordinator in chain(first, others):
         has_rows = group_id in into.members
@@ -162,6 +170,8 @@ def _read_offsets(
             group = raft_group(sources.metadata.image.topic(topic), partition)
             if group is None:
                 continue  # The topic was deleted, and its offsets are about to be.
+            # A forced recovery or a restore may have rewound the log since the commit. The lag is
+            # then counted from the corrected offset.
             offset = stored
             if stored is not None:
                 epoch = rewinds.epoch_of(committed[topic, partition])
@@ -192,7 +202,7 @@ def _by_name(found: tuple[str, GroupCoordinator]) -> str:
 
 
 def rows(seen: GroupTotals) -> Iterator[MetricRows]:
-    """The section's rows."""
+    """Yield the consumer group metrics from the figures that `scan_groups` has gathered."""
     states = [((state,), count) for state, count in seen.coordinators.items()]
     yield MetricRows("quorate_group_coordinators", lambda: states)
     yield one("quorate_groups", seen.groups)

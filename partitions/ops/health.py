@@ -1,4 +1,4 @@
-"""The readiness check: may clients use this broker, and if not, why."""
+"""Decides for `/readyz` whether clients may use this broker, and gives the reasons if not."""
 
 from __future__ import annotations
 
@@ -7,41 +7,42 @@ from typing import NamedTuple
 
 
 class ReadinessFacts(NamedTuple):
-    """The current state that readiness depends on."""
+    """The parts of a broker's current state that decide whether it is ready for clients."""
 
     registered: bool
-    """The image here holds this process's registration, and it is not fenced."""
+    """True if the broker's copy of the metadata shows this process as registered and not fenced."""
     controller: int | None
-    """The controller's node, if one is known and connected."""
+    """This is the controller's node id, or None unless a controller is known and connected."""
     offline: tuple[str, ...]
-    """Offline replicas here, as `topic-partition`."""
+    """These are the names of the broker's offline replicas, each as `topic-partition`."""
     postponed: int
-    """New replicas that are postponed because the disk has no space."""
+    """This counts the new replicas whose creation is postponed because the disk has no space."""
     draining: bool
     disk_nearly_full: bool
     engine_stuck: bool
-    """The engine does nothing although the event loop runs: the process is about to end."""
+    """True if the Raft engine makes no progress although the event loop runs. The process is then
+    about to exit."""
 
 
 class CertificateExpiry(NamedTuple):
-    """When the certificates of a port end, in seconds since 1970. None: it has no such one."""
+    """The times at which the TLS certificates of a listener expire, in seconds since 1970."""
 
     listener: str
     own: int | None
-    """The first end in its own chain."""
+    """This is the earliest expiry in the listener's own certificate chain, or None without one."""
     trusted: int | None
-    """The first end among those that it trusts."""
+    """This is the earliest expiry among the certificates that the listener trusts, or None."""
 
 
 class Readiness(NamedTuple):
-    """Ready if there are no reasons against it."""
+    """The result of the readiness check. A broker is ready if there are no reasons against it."""
 
     reasons: tuple[str, ...]
-    """Sentences."""
+    """Each entry is a sentence for the operator that explains why the broker is not ready."""
 
     @property
     def ready(self) -> bool:
-        """May clients be sent to this broker?"""
+        """Return whether clients may be sent to this broker."""
         return not self.reasons
 
 
@@ -49,7 +50,7 @@ OFFLINE_SHOWN = 5
 
 
 def readiness(facts: ReadinessFacts) -> Readiness:
-    """All reasons not to send clients to this broker."""
+    """Return the result of the readiness check, with every reason not to use this broker."""
     reasons = []
     if facts.engine_stuck:
         reasons.append("the engine is stuck, and the process is about to end")
@@ -77,12 +78,12 @@ def readiness(facts: ReadinessFacts) -> Readiness:
 
 
 def as_text(found: Readiness) -> str:
-    """As text: `ready`, or one reason per line."""
+    """Format the body of `/readyz` as text: `ready`, or one line for each reason against it."""
     if found.ready:
         return "ready\n"
     return "".join(f"not ready: {reason}\n" for reason in found.reasons)
 
 
 def as_json(found: Readiness) -> str:
-    """As JSON: whether it is ready, and the reasons."""
+    """Format the body of `/readyz` as a JSON object with the keys `ready` and `reasons`."""
     return json.dumps({"ready": found.ready, "reasons": list(found.reasons)}) + "\n"

@@ -1,8 +1,9 @@
-"""The high watermarks of partitions on any broker, from which the lag of groups is computed.
+"""Fetches the high watermarks of partitions from other brokers, to compute consumer lag.
 
-Before a scrape, the coordinator of groups asks the leaders of the partitions that they read: each
-partition once, however many groups read it. An earlier release answers with an error, and then only
-a replica on this broker can tell. Where a group has not committed, the first offset is needed too.
+Before a scrape, a broker that coordinates consumer groups queries the leaders of the partitions
+that these groups read: each partition once, however many groups read it. A broker of an earlier
+release answers with an error, and then only a local replica can supply the offset. Where a group
+has not committed, the log start offset is needed too.
 """
 
 from __future__ import annotations
@@ -26,7 +27,11 @@ from raftlog.types import ReplicaId
 
 
 class HighWatermarks:
-    """One per broker. Partitions are named by their Raft groups, whose ids are never reused."""
+    """A broker's cache of the high watermarks and log start offsets that its lag metrics need.
+
+    It also answers the queries of other brokers. Partitions are identified by their Raft group ids,
+    which are never reused.
+    """
 
     def __init__(
         self,
@@ -43,7 +48,8 @@ class HighWatermarks:
         self._image = image
         self._leader = leader
         self._told: dict[int, int] = {}
-        """The last answers. They stay while no replica answers, so that no alert ends then."""
+        """This caches the last reported high watermark of each partition. A value stays while no
+        replica answers, so that an outage does not clear a lag alert."""
         self._told_starts: dict[int, int] = {}
         self._unanswered = 0
         self._waiting: list[Callable[[], None]] = []
@@ -51,20 +57,29 @@ class HighWatermarks:
         rpc.serve(LOG_STARTS, GROUPS, partial(self._serve, self._start_here))
 
     def of(self, group: int) -> int | None:
-        """That of the replica here, or what another broker has told, whichever is higher."""
+        """Return the high watermark of the partition with this Raft group id, or None if unknown.
+
+        It is the higher of the local replica's value and the last one that another broker reported.
+        """
         found = max(self._here(group), self._told.get(group, UNKNOWN))
         return None if found == UNKNOWN else found
 
     def start_of(self, group: int) -> int | None:
-        """The same for the log start offset."""
+        """Return the log start offset of the partition with this Raft group id, or None if unknown.
+
+        It is the higher of the local replica's value and the last one that another broker reported.
+        """
         found = max(self._start_here(group), self._told_starts.get(group, UNKNOWN))
         return None if found == UNKNOWN else found
 
     def ask(
         self, groups: Set[int], on_done: Callable[[], None], with_start: Set[int] = frozenset()
     ) -> None:
-        """Ask for these partitions, and forget all others. Of those `with_start`, ask for the log
-        start offset too. Scrapes that overlap share the calls."""
+        """Refresh the high watermarks of the partitions in `groups`, then call `on_done`.
+
+        All other partitions are evicted from the cache. For those in `with_start`, the log start
+        offset is fetched too. If a refresh is already running, `on_done` only waits for that one.
+        """
         self._waiting.append(on_done)
         if self._unanswered:
             return
@@ -76,12 +91,18 @@ class HighWatermarks:
             if (node := self._whom_to_ask(group, connected)) is not None:
                 by_node.setdefault(node, []).append(group)
         starts = {node: [g for g in own if g in with_start] for node, own in by_node.items()}
+        # Two queries follow, for high watermarks and for log start offsets. The count is set first,
+        # because a query may call back at once.
         self._unanswered = 2
         ask_watermarks(self._rpc, by_node, partial(self._answered, self._told))
         ask_watermarks(self._rpc, starts, partial(self._answered, self._told_starts), LOG_STARTS)
 
     def _whom_to_ask(self, group: int, connected: Set[int]) -> int | None:
-        """The leader, or without one any replica. Nobody if this broker leads."""
+        """Return the broker to query: the partition's leader, or else any connected replica.
+
+        Return None if there is no such broker, if the partition is deleted, or if this broker leads
+        it. In the last two cases, the cached offsets are dropped.
+        """
         replica = self._manager.replicas.get(group)
         assigned = self._image().group(group)
         if assigned is None or (replica is not None and replica.is_leader):

@@ -1,8 +1,8 @@
-"""The part of HTTP/1.1 that a GET without a body needs. Clients are not trusted.
+"""Implements as much of HTTP/1.1 as a GET without a body needs, for untrusted clients.
 
-A request is its head: the request line and the headers up to an empty line, HEAD_BYTES_MAX in all.
-Every response closes the connection. Anything else is refused with a status that says why; nothing
-that a client sends is echoed.
+A request consists only of its head: the request line and the headers up to an empty line, at most
+HEAD_BYTES_MAX in all. Every response closes the connection. Any other request is rejected with a
+status that explains why. Nothing that a client sends is echoed.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from typing import NamedTuple
 
 HEAD_BYTES_MAX = 8192
 LINE_BYTES_MAX = 2048
-"""Limit of the request line."""
+"""An HTTP request line may have at most this many bytes."""
 HEADERS_MAX = 64
 
 REASONS = MappingProxyType(
@@ -36,21 +36,22 @@ JSON = "application/json"
 _END = b"\r\n\r\n"
 _LINE = re.compile(rb"([!-~]+) ([!-~]+) HTTP/([0-9])\.([0-9])")
 _HEADER = re.compile(rb"([!#$%&'*+\-.^_`|~0-9A-Za-z]+):([\t -~\x80-\xff]*)")
-"""No two parts of it can match the same bytes: a hostile header is refused in linear time."""
+"""No two parts of this pattern can match the same bytes, so a hostile header is rejected in linear
+time."""
 
 
 class HttpRequest(NamedTuple):
     """A parsed GET request."""
 
     path: str
-    """The path, without the query."""
+    """This is the path of the URL, without the query string."""
     accept: str
-    """The Accept header, "" when there is none; in lower case."""
+    """This is the Accept header in lower case, or "" if the request has none."""
     query: str = ""
 
 
 class HttpRefused(Exception):
-    """An invalid or unsupported request; `status` says why."""
+    """The HTTP request is invalid or unsupported, and is answered with `status` and `text`."""
 
     def __init__(self, status: int, text: str) -> None:
         super().__init__(text)
@@ -59,9 +60,9 @@ class HttpRefused(Exception):
 
 
 def head_length(data: bytes | bytearray) -> int:
-    """Bytes of the request's head at the start of `data`; 0 while it is incomplete.
+    """Return the size of the request line and headers in `data`, or 0 while they are incomplete.
 
-    Raises HttpRefused when it cannot become one within the bounds.
+    Raises HttpRefused as soon as they exceed the size limits.
     """
     end = data.find(_END, 0, HEAD_BYTES_MAX)
     line_end = data.find(b"\r\n", 0, LINE_BYTES_MAX + 2)
@@ -73,7 +74,7 @@ def head_length(data: bytes | bytearray) -> int:
 
 
 def parse(head: bytes) -> HttpRequest:
-    """A whole head, its empty line included. Raises HttpRefused."""
+    """Parse the request line and headers, including the final empty line, or raise HttpRefused."""
     line, *headers = head.removesuffix(_END).split(b"\r\n")
     match = _LINE.fullmatch(line)
     if match is None:
@@ -112,7 +113,7 @@ def _headers(lines: list[bytes]) -> dict[str, str]:
 def response_head(
     status: int, content_type: str, length: int, more: Mapping[str, str] = MappingProxyType({})
 ) -> bytes:
-    """The head of a response whose body has `length` bytes."""
+    """Encode the status line and headers of a response whose body has `length` bytes."""
     fields = {
         "Content-Type": content_type,
         "Content-Length": str(length),

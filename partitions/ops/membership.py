@@ -1,4 +1,4 @@
-"""`/cluster` of the admin port: which cluster a broker belongs to, for those that want to join."""
+"""Defines the admin port's `/cluster`, which tells new brokers the cluster of this broker."""
 
 from __future__ import annotations
 
@@ -8,21 +8,24 @@ from raftlog.disk.properties import Properties
 
 
 class BrokerMembership(msgspec.Struct, frozen=True):
-    """A broker's response, or that of a container that waits with an empty volume."""
+    """The JSON response at `/cluster`, which identifies a broker and the cluster it belongs to.
+
+    A container that still waits with an empty volume sends it too.
+    """
 
     node_id: int
     directory_id: str
     cluster_id: str | None = None
-    """None: the directory is not formatted yet."""
+    """The cluster id is None while the data directory is not formatted."""
     founders: tuple[str, ...] = ()
-    """The first voters, as in `controller.quorum.voters`."""
+    """These are the cluster's initial voters, written as in `controller.quorum.voters`."""
     recovery: str = ""
     controller: int | None = None
-    """If one is known and connected."""
+    """This is the controller's node id, or None unless a controller is known and connected."""
 
 
 def of_broker(properties: Properties, controller: int | None) -> BrokerMembership:
-    """That of the broker with this directory."""
+    """Build the `/cluster` response of a broker from the properties of its data directory."""
     return BrokerMembership(
         properties.node_id,
         properties.directory_id.hex(),
@@ -34,12 +37,12 @@ def of_broker(properties: Properties, controller: int | None) -> BrokerMembershi
 
 
 def encode(membership: BrokerMembership) -> bytes:
-    """As a line of JSON."""
+    """Serialize a `/cluster` response as one line of JSON."""
     return msgspec.json.encode(membership) + b"\n"
 
 
 def decode(body: bytes) -> BrokerMembership | None:
-    """None if this is something else."""
+    """Parse the body of a `/cluster` response, or return None if it is not one."""
     try:
         return msgspec.json.decode(body, type=BrokerMembership)
     except (msgspec.DecodeError, RecursionError):

@@ -1,4 +1,7 @@
-"""What a broker would refuse its clients now. It tells that from its state, and writes nothing."""
+"""Finds the client requests that a broker would reject now, and describes them as warnings.
+
+The findings come from the broker's state alone; no test record is written.
+"""
 
 from __future__ import annotations
 
@@ -26,8 +29,11 @@ _COORDINATORS = (
 def of_storage(
     node: int, replicas: Iterable[PartitionReplica], *, is_low: bool, is_blocked: bool
 ) -> Iterator[HealthWarning]:
-    """For a disk that is nearly full, or on which writes are stuck. Such a broker gives up its
-    leaderships, so clients only notice those that nobody else can take."""
+    """Yield warnings if the disk is nearly full (`is_low`) or its writes are stuck (`is_blocked`).
+
+    Such a broker gives up its leaderships, so clients only notice the partitions that no other
+    broker can take over.
+    """
     if is_low:
         text = f"broker {node}: its disk is nearly full (log.dirs.free.bytes.min)"
         yield HealthWarning(HealthCause.DISK_FULL, text)
@@ -37,7 +43,7 @@ def of_storage(
 
 
 def of_minimums(replicas: Iterable[PartitionReplica], isr: Isr) -> Iterator[HealthWarning]:
-    """For the partitions that have a leader here, and too few replicas for acks=all."""
+    """Warn about the partitions led by this broker that have too few replicas for acks=all."""
     short = []
     for replica in replicas:
         wanted = replica.config.min_insync_replicas
@@ -50,7 +56,10 @@ def of_minimums(replicas: Iterable[PartitionReplica], isr: Isr) -> Iterator[Heal
 
 
 def of_coordinators(image: MetadataImage, setting: Callable[[str], int]) -> Iterator[HealthWarning]:
-    """For the internal topics that the first group or transaction could not create."""
+    """Warn about each missing internal topic that cannot be created for lack of brokers.
+
+    The first consumer group, transaction or share group would try to create the topic, and fail.
+    """
     brokers, live = len(image.brokers), len(image.unfenced())
     for topic, prefix, users, cause in _COORDINATORS:
         factor = setting(name := f"{prefix}.replication.factor")
@@ -63,7 +72,10 @@ def of_coordinators(image: MetadataImage, setting: Callable[[str], int]) -> Iter
 
 
 def of_listeners(image: MetadataImage) -> Iterator[HealthWarning]:
-    """For live brokers that advertise the same address. On loopback, each machine has its own."""
+    """Warn about live brokers that advertise the same host and port.
+
+    Loopback addresses are exempt, because each machine has its own.
+    """
     nodes: dict[tuple[str, int], set[int]] = {}
     for broker in image.unfenced():
         for each in broker.registration.listeners:

@@ -1,7 +1,7 @@
-"""Request counters by API, over all connections.
+"""Counts requests, bytes, errors and latency for each Kafka API, over all connections.
 
-A request costs two additions when it is received, and at its response a scan of the error codes,
-two additions and the histogram's two. A scrape reads the same integers.
+Counting costs two additions when a request arrives. Its response costs a scan of the error codes,
+two additions, and two more for the histogram. A scrape reads these integers directly.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from raftlog.histogram import Histogram
 
 
 class ApiCounters:
-    """The counters of one API."""
+    """The request statistics of one Kafka API, such as Produce, since the broker started."""
 
     __slots__ = (
         "bytes_in",
@@ -28,25 +28,25 @@ class ApiCounters:
 
     def __init__(self, key: ApiKey) -> None:
         self.find = error_finder(key)
-        """Finds the error codes in a response."""
+        """This function extracts the error codes from a response of this API."""
         self.requests = 0
-        """Requests received, answered or not."""
+        """This counts all requests received, whether or not they were answered."""
         self.bytes_in = self.bytes_out = 0
-        """Bytes of requests, without size prefixes, and of responses, with them."""
+        """Request bytes are counted without the size prefix, and response bytes with it."""
         self.errors: dict[int, int] = {}
-        """Number of each error code; one response may hold several."""
+        """This counts how often each error code was sent. One response may hold several codes."""
         self.latency_us = Histogram()
-        """From the end of the request's receipt until its response is encoded."""
+        """Latency is measured from a request's last byte until its response is encoded."""
         self.throttled_requests = self.throttled_ms = 0
-        """Requests after which clients had to wait because of a quota, and for how long."""
+        """These count the requests that a quota throttled, and the total wait that it imposed."""
 
     def answered(self, size: int, took_us: int) -> None:
-        """A response of `size` bytes is ready, `took_us` after its request was."""
+        """Count a response of `size` bytes that was ready `took_us` after its request arrived."""
         self.bytes_out += size
         self.latency_us.add(took_us)
 
     def throttled(self, wait_ms: int) -> None:
-        """The client has to wait after a request."""
+        """Count a request after which a quota makes the client wait for `wait_ms`."""
         self.throttled_requests += 1
         self.throttled_ms += wait_ms
 
@@ -57,23 +57,23 @@ class ApiCounters:
 
 
 class RequestCounters:
-    """The counters of one broker."""
+    """The request statistics of one broker, with one `ApiCounters` for each Kafka API in use."""
 
     def __init__(self) -> None:
         self._by_key: dict[ApiKey, ApiCounters] = {}
 
     def of(self, key: ApiKey) -> ApiCounters:
-        """The counters of an API, created at its first use."""
+        """Return the counters of a Kafka API, and create them at the first use."""
         try:
             return self._by_key[key]
         except KeyError:
             return self._by_key.setdefault(key, ApiCounters(key))
 
     def statistics(self) -> dict[str, ApiCounters]:
-        """Counters by the API's name in Kafka's metrics (`ListOffsets`); read-only."""
+        """Return the counters by API name, such as `ListOffsets`. Callers must not modify them."""
         return {api_name(ApiKey(key)): self._by_key[key] for key in sorted(self._by_key)}
 
 
 def api_name(key: ApiKey) -> str:
-    """`LIST_OFFSETS` as Kafka writes it in metrics: `ListOffsets`."""
+    """Return an API's name as Kafka's metrics spell it: `ListOffsets` for `LIST_OFFSETS`."""
     return "".join(word.capitalize() for word in key.name.split("_"))

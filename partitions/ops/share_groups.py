@@ -1,4 +1,8 @@
-"""Metrics of share groups in partitions, from those who keep their states and from leaders."""
+"""Collects the per-partition metrics of share groups.
+
+The lag comes from the broker that stores a group's state, and the records in flight come from the
+partition's leader.
+"""
 
 from __future__ import annotations
 
@@ -19,12 +23,13 @@ from partitions.ops.sources import Sources
 from raftlog.metrics.exposition import MetricRows, Row
 
 PARTITIONS_MAX = 2000
-"""Partitions of groups with rows of their own, by group; five rows each."""
+"""At most this many pairs of share group and partition get metrics, of five rows each. The first in
+the order of the group ids are chosen."""
 PAUSE_EVERY = 200
 
 
 class Window(NamedTuple):
-    """The records that a group works on in a partition that this broker leads."""
+    """The counts of the records that a share group has in flight in a partition led here."""
 
     locked: int
     redelivered: int
@@ -32,12 +37,15 @@ class Window(NamedTuple):
 
 
 Windows = dict[tuple[str, str, str], Window]
-"""By group, topic and partition."""
+"""The key is the share group's id, the topic's name and the partition's number."""
 
 
 @dataclass
 class ShareGroupTotals:
-    """Each at most PARTITIONS_MAX."""
+    """The figures that one scrape gathers about share groups.
+
+    Each dict is keyed by group, topic and partition, and has at most PARTITIONS_MAX entries.
+    """
 
     lags: dict[tuple[str, str, str], int] = field(default_factory=dict)
     windows: Windows = field(default_factory=dict)
@@ -47,7 +55,10 @@ class ShareGroupTotals:
 
 
 def find_partitions(sources: Sources, into: set[int]) -> Iterator[None]:
-    """The Raft groups of the partitions with states here; yields where other tasks may run."""
+    """Add to `into` the Raft group id of each partition whose share group state is stored here.
+
+    The generator yields wherever the event loop may run other tasks.
+    """
     for coordinator in sources.share_states.by_state()[CoordinatorState.ACTIVE]:
         topics = sources.metadata.image.topics
         partitions = {(key.topic_id, key.partition) for key in coordinator.committed}
@@ -57,7 +68,7 @@ def find_partitions(sources: Sources, into: set[int]) -> Iterator[None]:
 
 
 def scan_share_groups(sources: Sources, into: ShareGroupTotals) -> Iterator[None]:
-    """Read all states; yields where other tasks may run."""
+    """Fill `into` with the share groups' lag and records in flight, yielding to other tasks."""
     first: list[tuple[ShareKey, int, int]] = []
     total = 0
     for coordinator in sources.share_states.by_state()[CoordinatorState.ACTIVE]:
@@ -100,7 +111,7 @@ def _scan_led(sources: Sources, into: ShareGroupTotals) -> Iterator[None]:
 
 
 def rows(seen: ShareGroupTotals, traffic: GroupTraffic) -> Iterator[MetricRows]:
-    """The section's rows."""
+    """Yield the share group metrics from the figures that `scan_share_groups` has gathered."""
     yield MetricRows("quorate_share_group_lag", seen.lags.items)
     yield MetricRows("quorate_share_group_backoff_records", seen.backoffs.items)
     for name, value in (

@@ -1,4 +1,4 @@
-"""The objects that a scrape reads, and its scan of all partitions."""
+"""Names the broker's components that a scrape reads, and gathers the state of all replicas."""
 
 from __future__ import annotations
 
@@ -33,14 +33,16 @@ if TYPE_CHECKING:
     from metadata.store.member import StoreMember
 
 PARTITIONS_MAX = 2000
-"""Partitions with rows of their own, by topic and number; some fifteen rows each."""
+"""Only this many partitions, the first by topic and number, get per-partition metrics. Each takes
+about fifteen rows."""
 TOPICS_MAX = 1000
 PAUSE_EVERY = 100
-"""Partitions read before other tasks may run."""
+"""A scrape lets other tasks run each time it has read this many partitions."""
 
 
 class ConnectionStatistics(NamedTuple):
-    """Current state of the client connections."""
+    """The figures of a broker's client connections, fetch sessions and dead letters, for a
+    scrape."""
 
     connections: int
     accepted: int
@@ -64,7 +66,10 @@ class ConnectionStatistics(NamedTuple):
 
 @dataclass(frozen=True)
 class Sources:
-    """The parts of one broker. Everything is called on the loop thread."""
+    """The components of one broker that metrics and health checks read.
+
+    They may only be used on the event loop's thread.
+    """
 
     node: int
     cluster_id: str
@@ -78,30 +83,31 @@ class Sources:
     transactions: TransactionCoordinators
     metadata: MetadataReplica
     leader: Callable[[int], Leader | None]
-    """The known leader of a group."""
+    """This returns the leader of a Raft group, or None if this broker knows of none."""
     controller_active: Callable[[], bool]
     requests: RequestCounters
     clients: Callable[[], ConnectionStatistics]
     facts: Callable[[], ReadinessFacts]
     throttles: Callable[[], Iterable[QuotaThrottle]]
-    """The clients that are over their quotas."""
+    """This returns the clients that are currently over their quotas."""
     high_watermarks: HighWatermarks
     failed_authentications: Callable[[], Mapping[str, int]]
-    """For each listener with authentication."""
+    """This returns the number of failed authentications for each listener that requires them."""
     certificates: Callable[[], Iterable[CertificateExpiry]]
     delay_partitions: DelayPartitions
     properties: Properties | None = None
-    """Of the broker's directory."""
+    """These are the properties of the broker's data directory, such as its node and cluster ids."""
     store: Callable[[], StoreMember | None] = lambda: None
-    """Its member of the embedded store."""
+    """This returns the broker's member of the embedded key-value store, or None without one."""
     pauses: Callable[[], PauseStatistics] = PauseStatistics
-    """Those of its event loop."""
+    """This returns statistics on how long the broker's event loop was blocked."""
     scrub: Callable[[], ScrubStatistics] = ScrubStatistics
     warnings: Callable[[], Iterable[HealthWarning]] = list
 
 
 class ReplicaStatistics(NamedTuple):
-    """The state of a partition's replica here. Offsets and bytes as in `PartitionReplica`."""
+    """The state of one local replica at a scrape. Offsets and bytes are as in
+    `PartitionReplica`."""
 
     topic: str
     partition: int
@@ -109,30 +115,30 @@ class ReplicaStatistics(NamedTuple):
     epoch: int
     high_watermark: int
     stable: int
-    """The last stable offset."""
+    """This is the last stable offset, up to which read_committed consumers may read."""
     unstable: int
-    """How far it is behind the high watermark."""
+    """This is the high watermark minus the last stable offset."""
     start: int
     end: int
     size: int
     assigned: int
     in_sync: int
-    """0 if this broker does not lead."""
+    """This counts the in-sync replicas if this broker leads the partition, and is 0 otherwise."""
     preferred: bool
     moving: bool
-    """Is this broker carrying out a reassignment?"""
+    """True if this broker leads the partition and is carrying out its reassignment."""
     lags: tuple[tuple[int, int], ...]
-    """(node, entries) of each follower, if this broker leads."""
+    """If this broker leads, this holds each follower's node id and its lag in Raft entries."""
 
 
 @dataclass
 class PartitionTotals:
-    """The state of all replicas here."""
+    """The figures that one scrape gathers about all replicas on this broker."""
 
     copies: list[ReplicaStatistics] = field(default_factory=list)
-    """At most PARTITIONS_MAX."""
+    """This holds the state of the first PARTITIONS_MAX replicas, for per-partition metrics."""
     topics: dict[str, ReplicaTraffic] = field(default_factory=dict)
-    """At most TOPICS_MAX."""
+    """This holds the traffic of each topic, for at most TOPICS_MAX topics."""
     total: ReplicaTraffic = field(default_factory=ReplicaTraffic)
     held: int = 0
     size: int = 0
@@ -144,7 +150,8 @@ class PartitionTotals:
 
 
 def scan_partitions(sources: Sources, into: PartitionTotals) -> Iterator[None]:
-    """Read the state of every replica; yields where other tasks may run."""
+    """Fill `into` with the state of every local replica, yielding wherever other tasks may run."""
+    # Replicas that have left this broker still count, so that the totals never decrease.
     into.total.add(sources.manager.former_traffic)
     skipped: set[str] = set()
     replicas = sorted(sources.manager.running(), key=lambda each: (each.topic, each.partition))

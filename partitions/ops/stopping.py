@@ -1,4 +1,4 @@
-"""The route `/can-stop`: whether the cluster can do without this broker now."""
+"""Answers the admin port's `/can-stop`: whether the cluster can do without this broker now."""
 
 from __future__ import annotations
 
@@ -12,21 +12,25 @@ from partitions.stop_risks import by_reason
 
 PATH: Final = "/can-stop"
 IGNORE: Final = "ignore-unreplicated"
-"""With this in the query, groups that have too few replicas to spare one are only listed."""
+"""With this query parameter, Raft groups that have too few replicas to spare one are listed, but do
+not prevent the stop."""
 WITH: Final = "with"
 """`with=ID` in the query names another broker that stops at the same time."""
 WORKER: Final = "worker"
-"""`worker=ID` names another broker of the same machine, which can only stop with this one."""
+"""`worker=ID` in the query names another broker on the same machine, which can only be stopped
+together with this broker."""
 RESERVE: Final = "reserve"
-"""`reserve=TICKET` asks for the reservation too. The ticket (`raftlog.disk.tickets`) shows that
-the hook runs in the broker's container."""
+"""`reserve=TICKET` in the query also reserves the stop for this broker. The ticket
+(`raftlog.disk.tickets`) proves that the caller runs in the broker's container."""
 _TICKET: Final = re.compile(r"[0-9]{1,18}")
 _OTHER: Final = re.compile(r"[a-z]+=([0-9]{1,10})")
 
 
 def nodes_of(node: int, query: str, names: Container[str] = (WITH, WORKER)) -> list[int]:
-    """This broker, and those that the query has under these names. Raises ValueError with a
-    sentence."""
+    """Return the sorted ids of the brokers that would stop: `node`, and those in the query.
+
+    Only the query parameters in `names` count. Raises ValueError with a message for the client.
+    """
     given = [each for each in query.split("&") if each.partition("=")[0] in names]
     others = [int(found[1]) for each in given if (found := _OTHER.fullmatch(each))]
     if len(others) < len(given) or len(others) >= NODES_MAX:
@@ -35,7 +39,10 @@ def nodes_of(node: int, query: str, names: Container[str] = (WITH, WORKER)) -> l
 
 
 def ticket_of(query: str) -> int | None:
-    """The ticket in the query, or None for a mere question. Raises ValueError with a sentence."""
+    """Return the ticket of `reserve=`, or None if the query does not request a reservation.
+
+    Raises ValueError with a message for the client if the ticket is malformed.
+    """
     for each in query.split("&"):
         name, _, ticket = each.partition("=")
         if name == RESERVE:
@@ -46,19 +53,19 @@ def ticket_of(query: str) -> int | None:
 
 
 def can_stop(risks: list[StopRisk], query: str) -> bool:
-    """Is no risk left that counts?"""
+    """Return whether the broker may stop: there is no risk, or the query ignores all of them."""
     is_lenient = not {IGNORE, f"{IGNORE}=true"}.isdisjoint(query.split("&"))
     return all(is_lenient and risk.cause is RiskCause.TOO_FEW_REPLICAS for risk in risks)
 
 
 def as_text(verdict: bool, risks: list[StopRisk]) -> str:
-    """The verdict, and a line for each reason."""
+    """Format the body of `/can-stop` as text: the verdict, and a line for each reason."""
     lines = by_reason([(risk.topic, risk.partition, risk.reason) for risk in risks])
     return "\n".join(["can be stopped" if verdict else "cannot be stopped", *lines, ""])
 
 
 def as_json(node: int, verdict: bool, risks: list[StopRisk]) -> str:
-    """The same document as that of `quorate broker can-stop`."""
+    """Format the body of `/can-stop` as the JSON document that `quorate broker can-stop` prints."""
     rows = [
         {
             "topic": risk.topic,

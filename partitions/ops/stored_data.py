@@ -1,4 +1,7 @@
-"""The metrics of the scrub and of indexes, and their rows."""
+"""Defines and collects the metrics of segment indexes, and of the scrub.
+
+The scrub is the background task that verifies stored data.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +16,10 @@ _C, _G = MetricKind.COUNTER, MetricKind.GAUGE
 
 
 class ScrubStatistics(NamedTuple):
-    """The figures of `_SCRUB`."""
+    """The progress of the scrub, which verifies stored data in the background.
+
+    The fields must stay in the order of the metrics in `_SCRUB`.
+    """
 
     read_bytes: int = 0
     passes: int = 0
@@ -44,7 +50,7 @@ STORED_DATA = Section("Scrub and indexes", (*_SCRUB, *_INDEXES))
 
 
 def rows(scrub: ScrubStatistics, tables: TableCache) -> Iterator[MetricRows]:
-    """The metrics of one broker."""
+    """Yield the metrics of this broker's background verification (scrub) and of its index cache."""
     scrubbed = (*scrub[:-1], scrub.finished_ms / 1000)
     indexes = tables.size_bytes, tables.hits, tables.misses, tables.rebuilt
     for metric, value in zip((*_SCRUB, *_INDEXES), (*scrubbed, *indexes), strict=True):

@@ -1,4 +1,4 @@
-"""The metrics of tiered storage, and their rows."""
+"""Defines and collects the metrics of tiered storage."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from partitions.tiering.service import Tiering
 
 PARTITIONS_MAX = 2000
-"""Partitions with rows of their own."""
+"""At most this many partitions get per-partition metrics of tiered storage in a scrape."""
 PAUSE_EVERY = 100
 _C, _G = MetricKind.COUNTER, MetricKind.GAUGE
 _KAFKA = "kafka_server_brokertopicmetrics_remote"
@@ -122,7 +122,10 @@ TIERS = Section(
 def rows(
     tiering: Tiering, reader: RemoteReader, topics: Iterable[bytes]
 ) -> Iterator[MetricRows | None]:
-    """The metrics of one broker; None where other tasks may run."""
+    """Yield the metrics of tiered storage, and None wherever the event loop may run other tasks.
+
+    `topics` holds the ids of the tiered topics.
+    """
     led = []
     for topic_id in topics:
         for replica in tiering.led(topic_id):
@@ -130,6 +133,7 @@ def rows(
             if not len(led) % PAUSE_EVERY:
                 yield None
     own, reads = tiering.queues.counters, reader.counters
+    # The values must stay in the order of the metrics in _COUNTERS and _GAUGES.
     values = (
         *(own.copy_requests, own.copy_errors, own.copy_bytes),
         *(own.delete_requests, own.delete_errors),

@@ -1,4 +1,4 @@
-"""What a broker finds wrong while it runs: for `cluster status` and the metrics."""
+"""Words the health warnings of a running broker, for `quorate cluster status` and the metrics."""
 
 from __future__ import annotations
 
@@ -21,12 +21,13 @@ from raftlog.engine.network.certificates import EXPIRES_SOON
 from raftlog.engine.network.refusals import PeerRefusal
 
 DELAY_TOPICS_MAX = 20
-"""Warnings about delay topics that a broker tells."""
+"""A broker reports at most this many warnings of each kind about delay topics."""
 SHARE_GROUPS_MAX = 20
 
 
 def of_idle_delays(topics: Iterable[str]) -> Iterator[HealthWarning]:
-    """For the ordinary topics that producers take for delay topics."""
+    """Warn about ordinary topics that receive records with a delay, as if they were delay
+    topics."""
     for topic in topics:
         yield HealthWarning(
             HealthCause.IDLE_DELAY,
@@ -39,7 +40,10 @@ def of_idle_delays(topics: Iterable[str]) -> Iterator[HealthWarning]:
 def of_certificates(
     node: int, ports: Iterable[CertificateExpiry], now_s: float
 ) -> Iterator[HealthWarning]:
-    """One for each day on which certificates end soon: ports usually share them."""
+    """Warn about TLS certificates that have expired or expire soon.
+
+    Listeners usually share certificates, so those with the same expiry date share one warning.
+    """
     listeners: dict[tuple[str, str], list[str]] = {}
     for port in ports:
         for what, end_s in (("the certificate", port.own), ("a trusted certificate", port.trusted)):
@@ -53,7 +57,10 @@ def of_certificates(
 
 
 def of_addresses(node: int, former: Mapping[int, str]) -> Iterator[HealthWarning]:
-    """`former` has the addresses in the settings of `node` that brokers have left."""
+    """Warn about outdated addresses of other brokers in the settings of broker `node`.
+
+    `former` maps the id of each broker that has moved to the old address in these settings.
+    """
     for moved, address in sorted(former.items()):
         yield HealthWarning(
             HealthCause.FORMER_ADDRESS,
@@ -63,7 +70,7 @@ def of_addresses(node: int, former: Mapping[int, str]) -> Iterator[HealthWarning
 
 
 def of_disk(node: int, *, hangs: bool, is_behind: bool) -> Iterator[HealthWarning]:
-    """For a disk whose syncs do not return, or do not keep up."""
+    """Warn about a disk whose syncs hang, or do not keep up with the writes."""
     if hangs:
         text = f"broker {node}: its disk hangs, so it stores nothing; check the volume of log.dirs"
         yield HealthWarning(HealthCause.DISK, text)
@@ -76,7 +83,10 @@ def of_disk(node: int, *, hangs: bool, is_behind: bool) -> Iterator[HealthWarnin
 
 
 def of_space(node: int, disk: DiskState, percent_max: int) -> Iterator[HealthWarning]:
-    """For a disk that automatic balancing would relieve. A full one has a cause of its own."""
+    """Warn about a disk so full that automatic balancing would move replicas away from it.
+
+    A disk that already rejects writes is skipped, because it has a warning of its own.
+    """
     if disk.available_bytes(percent_max) < 0 and not disk.is_full and disk.total > 0:
         used = 100 - 100 * disk.free // disk.total
         limit = f"auto.replica.rebalance.disk.percent.max={percent_max}"
@@ -90,8 +100,10 @@ def of_space(node: int, disk: DiskState, percent_max: int) -> Iterator[HealthWar
 
 
 def of_two_replicas(image: MetadataImage) -> Iterator[HealthWarning]:
-    """For the topics that are meant to have two replicas, unlike those that are being
-    re-replicated."""
+    """Warn about topics with a replication factor of two, which survives no broker's failure.
+
+    A partition that has two replicas only until its re-replication completes does not count.
+    """
     topics = [
         topic.name
         for topic in image.topics.values()
@@ -107,7 +119,10 @@ def of_two_replicas(image: MetadataImage) -> Iterator[HealthWarning]:
 
 
 def of_delay_topics(problems: Iterable[tuple[str, str, str]]) -> Iterator[HealthWarning]:
-    """For the delay topics that cannot deliver, each with its target and the reason."""
+    """Warn about delay topics that cannot deliver their records.
+
+    Each problem consists of the delay topic, its target topic and the reason.
+    """
     for topic, target, problem in sorted(set(problems))[:DELAY_TOPICS_MAX]:
         text = f"the records of {topic} wait, because {problem}"
         yield HealthWarning(HealthCause.DELAY_TOPIC_STUCK, text, [topic, target])
@@ -116,7 +131,8 @@ def of_delay_topics(problems: Iterable[tuple[str, str, str]]) -> Iterator[Health
 def of_delay_topic_contents(
     keeping: Iterable[str], narrow: Iterable[str]
 ) -> Iterator[HealthWarning]:
-    """For the delay topics that keep refused records, and those that lack partitions."""
+    """Warn about delay topics that hold records which their target topic has rejected (`keeping`),
+    or that have fewer partitions than their target topic (`narrow`)."""
     for topic in sorted(keeping)[:DELAY_TOPICS_MAX]:
         yield HealthWarning(
             HealthCause.DELAY_TOPIC_KEEPS,
@@ -136,7 +152,7 @@ def of_delay_topic_contents(
 def of_share_groups(
     node: int, image: MetadataImage, leader: ShareLeader, states: ShareStateCoordinators
 ) -> Iterator[HealthWarning]:
-    """For the share groups and queues whose workers a limit keeps from further records."""
+    """Warn about share groups whose consumers get no more records because a limit is reached."""
     for key, reason in nsmallest(SHARE_GROUPS_MAX, bounds.reached(leader)):
         if (topic := image.topics.get(key.topic_id)) is not None:
             text = f"share group {key.group_id} gets no new records of {topic.name}-{key.partition}"
@@ -146,15 +162,17 @@ def of_share_groups(
 
 
 def of_moves(stuck: Mapping[str, str], incomplete: Mapping[str, str]) -> Iterator[HealthWarning]:
-    """For the moves that cannot end, and the partitions with fewer replicas than wanted. Both have
-    sentences, with the topic that each names, if any."""
+    """Warn about reassignments that are stuck, and partitions with fewer replicas than wanted.
+
+    Both arguments map a warning's text to the topic that it names, or to "" if it names none.
+    """
     for cause, found in (HealthCause.MOVE, stuck), (HealthCause.TOO_FEW_REPLICAS, incomplete):
         for text, topic in found.items():
             yield HealthWarning(cause, text, [topic] if topic else [])
 
 
 def of_refusals(refusals: Iterable[tuple[int, PeerRefusal]]) -> Iterator[HealthWarning]:
-    """For the processes that this broker keeps out."""
+    """Warn about the peers whose connections this broker rejects, each given with its node id."""
     for node, refusal in refusals:
         if refusal is PeerRefusal.STALE_DIRECTORY:
             yield HealthWarning(

@@ -1,6 +1,8 @@
-"""The rules of changes: functions of the state that return records, or raise RegistryRefusal.
+"""Decides which records each change of the schema registry writes to `_schemas`.
 
-Their codes and, where clients look at them, their sentences are those of Confluent's registry.
+Each function reads the state without modifying it, and returns the records or raises
+RegistryRefusal. The error codes are those of Confluent's registry, and so are the messages where
+clients look at them.
 """
 
 from __future__ import annotations
@@ -20,13 +22,17 @@ from partitions.registry.writer import RegistryChange
 LATEST: Final = -1
 MODES: Final = ("READWRITE", "READONLY", "READONLY_OVERRIDE", "IMPORT")
 _ALWAYS_SET: Final = (None, names.joined(names.GLOBAL))
-"""They answer with what is in effect, also if they have no settings of their own."""
+"""The whole registry (None) and the global context report the config and mode in effect, even if
+they have no settings of their own."""
 
 
 def versions_of(
     state: RegistryState, subject: str, *, deleted: bool = False
 ) -> list[SubjectVersion]:
-    """At least one."""
+    """Return a subject's versions, or raise SUBJECT_NOT_FOUND if it has none.
+
+    Soft-deleted versions only count with `deleted`.
+    """
     versions = state.versions(subject, deleted=deleted)
     if not versions:
         raise RegistryRefusal(Code.SUBJECT_NOT_FOUND, f"Subject '{subject}' not found.")
@@ -36,7 +42,10 @@ def versions_of(
 def version_of(
     state: RegistryState, subject: str, number: int, *, deleted: bool = False
 ) -> SubjectVersion:
-    """The one with this number, or LATEST."""
+    """Return a subject's version `number`, which may be LATEST, or raise RegistryRefusal.
+
+    Soft-deleted versions only count with `deleted`.
+    """
     found = state.version(subject, number)
     if found is not None and (deleted or not found.is_deleted):
         return found
@@ -47,7 +56,7 @@ def version_of(
 
 
 def check_writable(state: RegistryState, subject: str | None) -> None:
-    """Refuse changes in a read-only mode."""
+    """Raise RegistryRefusal if the subject, or with None the registry, is in a read-only mode."""
     if state.mode(subject) not in ("READWRITE", "IMPORT"):
         what = "The registry" if subject is None else f"Subject {subject}"
         raise RegistryRefusal(Code.NOT_PERMITTED, f"{what} is in read-only mode")
@@ -60,9 +69,12 @@ def register(
     value: SchemaValue,
     spellings: Sequence[str] = (),
 ) -> RegistryChange[SchemaValue]:
-    """A new version, whose schema has been checked. The result is what is stored. Its id is that
-    of `value` if it is not negative, else that of an equal schema in the subject's context, else a
-    new one. `spellings` are other texts that an equal schema may have."""
+    """Return the change that registers a validated schema as version `number` of a subject.
+
+    The change's result is the stored schema. Its id is `value.id` if that is not negative (an
+    import), else the id of an equal schema in the subject's context, else the next unused id.
+    `spellings` are other texts under which an equal schema may be stored.
+    """
     if number > NUMBER_MAX or state.version(subject, number) is not None:
         text = f"Subject {subject} cannot get a version {number}: that number is in use"
         raise RegistryRefusal(Code.NOT_PERMITTED, text)
@@ -79,9 +91,13 @@ def register(
         raise RegistryRefusal(Code.NOT_PERMITTED, text)
     if chosen > NUMBER_MAX:
         raise RegistryRefusal(Code.NOT_PERMITTED, f"All ids up to {NUMBER_MAX} are used.")
+    # An id never changes its text, so an equal schema is stored again in its first spelling.
     stored = (
         context.schemas[chosen].value if chosen in context.schemas else replace(value, id=chosen)
     )
+    # Registering a soft-deleted schema again permanently deletes its earlier versions in this
+    # subject, unless a schema refers to them. Their tombstones follow the new record, so the id is
+    # in use at every point of the log.
     replaced = [
         each
         for each in state.versions(subject, deleted=True)
@@ -101,7 +117,13 @@ def _id(schema: StoredSchema) -> int:
 def delete_version(
     state: RegistryState, subject: str, number: int, permanent: bool
 ) -> RegistryChange[int]:
-    """Soft, or hard after that. The result is the version's number."""
+    """Return the change that deletes one version of a subject; its result is the version number.
+
+    A `permanent` deletion is only allowed after a soft one. If it removes the subject's last
+    version, it removes the subject's config and mode too.
+    """
+    # Soft-deleting `latest` means the latest live version. Every other request also finds
+    # soft-deleted versions, to delete them for good or to report that they are deleted already.
     is_latest_alive = number == LATEST and not permanent and bool(state.versions(subject))
     found = version_of(state, subject, number, deleted=not is_latest_alive)
     name = f"Subject '{subject}' Version {found.number}"
@@ -125,7 +147,10 @@ def delete_version(
 def delete_subject(
     state: RegistryState, subject: str, permanent: bool
 ) -> RegistryChange[list[int]]:
-    """Soft, or hard after that. The result is the numbers of the versions."""
+    """Return the change that deletes a subject; its result lists the deleted version numbers.
+
+    A `permanent` deletion is only allowed after a soft one, and removes the config and mode too.
+    """
     everything, alive = versions_of(state, subject, deleted=True), state.versions(subject)
     if not alive and not permanent:
         text = f"Subject '{subject}' was soft deleted. Set permanent=true to delete permanently"
@@ -139,12 +164,17 @@ def delete_subject(
     if permanent:
         written = [*_tombstones(going), *_without_settings(state, subject)]
     else:  # up to the very last: compaction removes the record of an earlier deletion
+        # The record covers even the versions that are deleted already, because compaction removes
+        # the record of an earlier deletion.
         written = [records.delete_subject(subject, everything[-1].number)]
     return RegistryChange([each.number for each in going], written, deletes=True)
 
 
 def delete_context(state: RegistryState, name: str) -> RegistryChange[None]:
-    """Only an empty one. Its settings stay, and its ids are not given out again."""
+    """Return the change that deletes an empty context (a namespace of subjects and ids).
+
+    The context's settings stay, and its ids are never reused.
+    """
     if state.context(name).schemas:
         text = f"The specified context '{names.joined(name) or name}' is not empty."
         raise RegistryRefusal(Code.CONTEXT_NOT_EMPTY, text)
@@ -154,6 +184,10 @@ def delete_context(state: RegistryState, name: str) -> RegistryChange[None]:
 
 
 def _check_unreferenced(state: RegistryState, going: list[SubjectVersion], permanent: bool) -> None:
+    """Raise RegistryRefusal if a version in `going` is referenced by one that is not being deleted.
+
+    References from soft-deleted versions only prevent a `permanent` deletion.
+    """
     together = {(each.subject, each.number) for each in going}
     for each in going:
         for user in state.referring(each, deleted=permanent):
@@ -176,7 +210,10 @@ def _without_settings(state: RegistryState, subject: str) -> list[Record]:
 
 
 def own_config(state: RegistryState, subject: str | None) -> Config | None:
-    """The settings of this very subject, with a level even if it has none of its own."""
+    """Return the config that is set on the subject itself, or None if it only inherits one.
+
+    The result always includes the compatibility level, even if that is inherited.
+    """
     if subject not in _ALWAYS_SET and subject not in state.configs:
         return None
     level = {key: state.config(subject)[key] for key in DEFAULT_CONFIG}
@@ -184,14 +221,17 @@ def own_config(state: RegistryState, subject: str | None) -> Config | None:
 
 
 def own_mode(state: RegistryState, subject: str | None) -> str | None:
-    """The mode of this very subject."""
+    """Return the mode that is set on the subject itself, or None if it only inherits one."""
     return state.modes.get(subject, state.mode(subject) if subject in _ALWAYS_SET else None)
 
 
 def update_config(
     state: RegistryState, subject: str | None, given: Config
 ) -> RegistryChange[Config]:
-    """Change some settings; None removes one. The result is all that are set."""
+    """Return the change that merges `given` into a subject's config; a None value unsets a key.
+
+    The change's result is the subject's whole new config.
+    """
     check_writable(state, subject)
     merged = state.configs.get(subject, {}) | given
     settings = {key: value for key, value in merged.items() if value is not None}
@@ -199,7 +239,7 @@ def update_config(
 
 
 def delete_config(state: RegistryState, subject: str | None) -> RegistryChange[Config]:
-    """The result is the settings before."""
+    """Return the change that removes a subject's config; its result is the previous config."""
     before = own_config(state, subject)
     if before is None:
         raise RegistryRefusal(Code.SUBJECT_NOT_FOUND, f"Subject '{subject}' not found.")
@@ -210,8 +250,11 @@ def delete_config(state: RegistryState, subject: str | None) -> RegistryChange[C
 def set_mode(
     state: RegistryState, subject: str | None, mode: str | None, force: bool
 ) -> RegistryChange[None]:
-    """None removes it. Without `force`, an import needs that there are no versions, and removes
-    deleted ones."""
+    """Return the change that sets a subject's mode, or removes it if `mode` is None.
+
+    Without `force`, switching to IMPORT is rejected if live versions exist, and permanently deletes
+    the soft-deleted ones.
+    """
     going = []
     if mode == "IMPORT" and state.mode(subject) != mode and not force:
         for name in (each for each in state.subjects if names.covers(subject, each)):
@@ -229,7 +272,10 @@ def set_mode(
 def delete_mode(
     state: RegistryState, subject: str | None, recursive: bool = False
 ) -> RegistryChange[str | None]:
-    """The result is the mode before. `recursive`: also the modes of a context's subjects."""
+    """Return the change that removes a subject's mode; its result is the previous mode.
+
+    If `subject` names a context, `recursive` also removes the modes of the subjects in it.
+    """
     before = own_mode(state, subject)
     if before is None and not recursive:
         raise RegistryRefusal(Code.SUBJECT_NOT_FOUND, f"Subject '{subject}' not found.")

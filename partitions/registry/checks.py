@@ -1,7 +1,10 @@
-"""All that needs schemas parsed: look-ups, compatibility, other spellings.
+"""The registry's work that parses schemas: lookups, compatibility checks and comparisons.
 
-These functions block, and run in threads. They get a `Basis`, which does not change, and of the
-state they only look up the versions that schemas refer to, which cannot be deleted meanwhile.
+These functions block, and run in threads. They work on a `Basis`, an immutable snapshot of one
+subject. In the live state they only look up versions that schemas refer to, which cannot be deleted
+meanwhile.
+
+A *spelling* is one of several texts of the same schema, which differ in layout or key order.
 """
 
 from __future__ import annotations
@@ -28,45 +31,51 @@ from partitions.registry.state import RegistryState, StoredSchema, SubjectVersio
 
 VERSION_PROPERTY: Final = "confluent:version"
 SIMILAR_MAX: Final = 200
-"""So many of the latest Protobuf schemas with the same messages are compared with a new one."""
+"""A new Protobuf schema is compared with at most this many stored ones: the latest that have the
+same message names."""
 _STRING_OR_EXPONENT: Final = re.compile(r'("(?:[^"\\]|\\.)*+")|e-0')
 
 
 class SchemaDraft(NamedTuple):
-    """A schema as a client sends it."""
+    """A schema as a client submits it to the registry, before it is parsed."""
 
     text: str
-    """If it is empty, the schema is that of the latest version."""
+    """An empty text stands for the schema of the subject's latest version."""
     type: str = "AVRO"
     references: tuple[SchemaReference, ...] = ()
     metadata: Metadata | None = None
     id: int = -1
-    """For an import."""
+    """An import gives the id that the schema must get. With -1, the registry chooses the id."""
     version: int = 0
-    """The number that it must get; LATEST: the next, unless the latest version is equal."""
+    """This is the version number that the schema must get, or 0 for any. LATEST requests the next
+    number, unless the latest version is equal to the schema."""
     normalize: bool = False
 
     @property
     def is_descriptor(self) -> bool:
-        """Is it Protobuf in base64, and not the text of a .proto file?"""
+        """Return whether the text is a Protobuf descriptor in base64, rather than a .proto file."""
         return self.type == "PROTOBUF" and not any(each in self.text for each in ";{")
 
 
 class Basis(NamedTuple):
-    """All that a verdict on a draft depends on. If it is equal later, the verdict still holds."""
+    """A snapshot of all the registry state that the checks of a submitted schema depend on.
+
+    The checks run in a thread. If a new snapshot is equal afterwards, their result still holds.
+    """
 
     versions: list[SubjectVersion]
-    """The subject's, also the soft-deleted ones."""
+    """These are all versions of the subject, including the soft-deleted ones."""
     next_version: int
     config: Config
     mode: str
     referenced: list[tuple[SchemaReference, SubjectVersion]]
-    """What the draft imports."""
+    """This pairs each reference of the submitted schema with the version that it points to."""
     context: str
 
     @classmethod
     def of(cls, state: RegistryState, subject: str, draft: SchemaDraft) -> Basis:
-        """Raises RegistryRefusal if a reference does not exist."""
+        """Snapshot the state for checking `draft`. Raises RegistryRefusal for a missing
+        reference."""
         context = names.context_of(subject)
         return cls(
             state.versions(subject, deleted=True),
@@ -79,24 +88,25 @@ class Basis(NamedTuple):
 
     @property
     def alive(self) -> list[SubjectVersion]:
-        """The versions that are not deleted."""
+        """Return the subject's versions that are not soft-deleted."""
         return [each for each in self.versions if not each.is_deleted]
 
     @property
     def references(self) -> list[SchemaReference]:
-        """Those of the draft, with a number in place of LATEST."""
+        """Return the submitted schema's references, with LATEST resolved to a version number."""
         return [replace(given, version=each.number) for given, each in self.referenced]
 
 
 class ParsedDraft(NamedTuple):
-    """A draft that has been parsed."""
+    """A submitted schema after parsing, with the value that the registry would store."""
 
     parsed: formats.ParsedSchema
     value: SchemaValue
-    """As it would be stored, apart from its id and what it inherits."""
+    """This is the value to store, still without a new id and without inherited metadata."""
     is_normalized: bool
     spellings: list[str]
-    """The texts under which releases and registries store this schema, the closest first."""
+    """These are the texts under which our releases and other registries would store this schema,
+    with the closest match first."""
 
 
 def _target(state: RegistryState, context: str, reference: SchemaReference) -> SubjectVersion:
@@ -110,13 +120,14 @@ def _target(state: RegistryState, context: str, reference: SchemaReference) -> S
 
 
 def no_reference(subject: str, number: int) -> RegistryRefusal:
-    """The error for a reference to a version that does not exist."""
+    """Return the error for a reference to a version that does not exist."""
     text = f'No schema reference found for subject "{subject}" and version {number}'
     return RegistryRefusal(Code.INVALID_SCHEMA, f"Invalid schema: {text}")
 
 
 def too_many_references() -> RegistryRefusal:
-    """The error for a schema beyond that limit."""
+    """Return the error for a schema with more than REFERENCES_MAX direct and indirect
+    references."""
     text = f"Invalid schema: it has more than {REFERENCES_MAX} references, with the indirect ones"
     return RegistryRefusal(Code.INVALID_SCHEMA, text)
 
@@ -132,7 +143,10 @@ def _refusing(what: str = "Invalid schema") -> Iterator[None]:
 def _imports(
     state: RegistryState, context: str, references: Sequence[SchemaReference]
 ) -> dict[str, str]:
-    """The texts of all direct and indirect references by name, each after those that it needs."""
+    """Return the texts of all directly and indirectly referenced schemas, by reference name.
+
+    Each text comes after those that it depends on.
+    """
     texts: dict[str, str] = {}
     seen: set[str] = set()
 
@@ -153,20 +167,23 @@ def _imports(
 
 
 def parse_stored(state: RegistryState, schema: StoredSchema) -> formats.ParsedSchema:
-    """A registered schema, with all that it refers to."""
+    """Parse a registered schema together with all the schemas that it references."""
     imports = _imports(state, schema.context, schema.value.references or ())
     with _refusing(f"The registered schema with id {schema.id} cannot be parsed"):
         return formats.parse(schema.type, schema.value.schema, imports, stored=True)
 
 
 def formatted(state: RegistryState, schema: StoredSchema, name: str) -> str:
-    """A registered schema in another format, such as `serialized`."""
+    """Return the text of a registered schema in the output format `name`, such as `serialized`."""
     with _refusing():
         return parse_stored(state, schema).formatted(name)
 
 
 def parse(state: RegistryState, basis: Basis, draft: SchemaDraft, *, is_new: bool) -> ParsedDraft:
-    """`is_new`: it also has to pass the checks that registered schemas are spared."""
+    """Parse a submitted schema with its references, or raise RegistryRefusal if it is invalid.
+
+    With `is_new`, it must also pass the strict validation that registered schemas are exempt from.
+    """
     if len(draft.text.encode()) > SCHEMA_BYTES_MAX:
         text = f"The schema is too large: the limit is {SCHEMA_BYTES_MAX} bytes."
         raise RegistryRefusal(Code.SCHEMA_TOO_LARGE, text)
@@ -195,8 +212,11 @@ def parse(state: RegistryState, basis: Basis, draft: SchemaDraft, *, is_new: boo
 
 
 def _as_karapace_stores(text: str) -> list[str]:
-    """It sorts the keys of all objects. Its releases differ in spacing and escapes. With the
-    library ujson, it escapes slashes, and writes 1e-7 for Python's 1e-07."""
+    """Return the texts under which the Karapace registry may have stored a JSON or Avro schema.
+
+    Karapace sorts the keys of all objects, and its releases differ in spacing and escapes. With the
+    library ujson, it escapes slashes, and writes 1e-7 for Python's 1e-07.
+    """
     try:
         document = json.loads(text)
     except ValueError:  # Avro may have comments.
@@ -225,7 +245,10 @@ def _parsed(
 def find_text(
     basis: Basis, draft: SchemaDraft, among: Sequence[SubjectVersion]
 ) -> SubjectVersion | None:
-    """The latest with this very text. Another registry may have taken what we cannot parse."""
+    """Return the latest version in `among` with exactly the draft's text, or None.
+
+    Nothing is parsed, because another registry may have accepted a schema that we cannot parse.
+    """
     given = SchemaValue(
         id=draft.id,
         schema_type=draft.type,
@@ -247,7 +270,11 @@ def find(
     among: Sequence[SubjectVersion],
     now_s: Callable[[], float],
 ) -> SubjectVersion | None:
-    """The latest of these versions that has the same schema, in whatever spelling."""
+    """Return the latest version in `among` whose schema equals `new`, however it is formatted.
+
+    Returns None if there is none. Raises RegistryRefusal if parsing the versions takes too long;
+    their digests are cached, so a retry gets further.
+    """
     similar = [each for each in reversed(among) if _has_same_context(new.value, each.schema)]
     for text in (*new.parsed.former_texts(normalized=new.is_normalized), new.value.schema):
         for each in similar:
@@ -261,6 +288,8 @@ def find(
             text = "The subject's versions take long to parse. Another attempt goes on from here."
             raise RegistryRefusal(Code.TIMEOUT, text)
         known = _spellings(state, each.schema)
+        # Digests come in threes: canonical, normalized, keys sorted. `is_normalized` selects the
+        # first or the second of each three, and the third matches a text that Karapace stored.
         if wanted[new.is_normalized] in known[new.is_normalized :: 3] or wanted[2] in known[2::3]:
             return each
     return None
@@ -269,8 +298,11 @@ def find(
 def other_layouts(
     state: RegistryState, draft: SchemaDraft, new: ParsedDraft, known: Sequence[StoredSchema]
 ) -> list[str]:
-    """The text of an equal Protobuf schema that another registry has stored. Each has its own
-    layout, so `spellings` cannot name it."""
+    """Return the text of a stored Protobuf schema that equals `new` in another layout, if any.
+
+    The list has at most one text. Each registry lays out .proto files in its own way, so
+    `ParsedDraft.spellings` cannot predict the text.
+    """
     if draft.type != "PROTOBUF" or draft.id >= 0:
         return []
     heads = [f"message {name.rpartition('.')[2]}" for name in new.parsed.message_names()[:3]]
@@ -292,8 +324,11 @@ def other_layouts(
 
 
 def _has_same_context(value: SchemaValue, schema: StoredSchema) -> bool:
-    """Are type, references and metadata equal? A draft without metadata would inherit it, and
-    Avro without references may have their types written out."""
+    """Return whether two schemas have the same type, references and metadata.
+
+    A `value` without metadata matches any, because it would inherit it. An Avro `value` without
+    references matches any references, because it may define the referenced types inline.
+    """
     is_whole = schema.type == "AVRO" and not value.references
     return (
         (value.schema_type or "AVRO") == schema.type
@@ -310,7 +345,11 @@ def _plain(metadata: Metadata | None) -> tuple[object, ...]:
 
 
 def _spellings(state: RegistryState, schema: StoredSchema) -> tuple[bytes, ...]:
-    """Another registry, or another release, may have spelled a schema otherwise."""
+    """Return the cached digests of a stored schema: three from `_digests` for each of its forms.
+
+    Digests are compared because another registry or release may have formatted the text
+    differently.
+    """
     if not schema.spellings:
         forms = []
         with suppress(
@@ -328,14 +367,18 @@ def _spellings(state: RegistryState, schema: StoredSchema) -> tuple[bytes, ...]:
 
 
 def _digests(schema: formats.ParsedSchema, *, is_sorted: bool) -> list[bytes]:
-    """If a text was stored with sorted keys, the order that its client has sent is unknown. Then
-    the third digest is equal for all orders."""
+    """Return the digests of a schema's canonical text, normalized text, and text with sorted keys.
+
+    The third is equal for all orders of keys. It is needed for a text that was stored with sorted
+    keys, because the order that its client sent is unknown.
+    """
     texts = [schema.canonical, schema.normalized, schema.sorted_text() if is_sorted else ""]
     return [hashlib.blake2b(text.encode(), digest_size=16).digest() for text in texts]
 
 
 def with_latest_schema(state: RegistryState, subject: str, draft: SchemaDraft) -> SchemaDraft:
-    """A draft without a text only changes the metadata."""
+    """Fill in the subject's latest schema if the draft has no text, and so only changes
+    metadata."""
     if draft.text:
         return draft
     alive = state.versions(subject)
@@ -347,7 +390,10 @@ def with_latest_schema(state: RegistryState, subject: str, draft: SchemaDraft) -
 
 
 def completed(basis: Basis, draft: SchemaDraft, new: ParsedDraft) -> SchemaValue:
-    """The value of a new version, which inherits metadata and rules from the latest one."""
+    """Return the value to store for a new version, with metadata and rules from the latest one.
+
+    Metadata in the draft takes precedence, and an imported schema inherits nothing.
+    """
     if draft.id >= 0:
         return new.value
     latest = basis.alive[-1].schema.value if basis.alive else new.value
@@ -366,7 +412,8 @@ def incompatibilities(
     new: ParsedDraft,
     earlier: Sequence[SubjectVersion],
 ) -> list[str]:
-    """Why a schema may not follow these versions; empty if it may."""
+    """Return the reasons why `new` is incompatible with the `earlier` versions, or an empty
+    list."""
     level = basis.config["compatibilityLevel"]
     if level not in formats.LEVELS:
         text = f"The stored compatibility level {level!r} is unknown. Set another one."

@@ -1,4 +1,4 @@
-"""The error of the registry, with the codes of Confluent's REST API."""
+"""Defines the schema registry's exception, and the error codes of Confluent's REST API."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from enum import IntEnum
 
 
 class Code(IntEnum):
-    """The first three digits are the status of the HTTP response."""
+    """An error code of the registry's REST API. Its first three digits are the HTTP status."""
 
     BAD_REQUEST = 400
     UNAUTHORIZED = 401
@@ -40,17 +40,17 @@ class Code(IntEnum):
 
     @property
     def status(self) -> int:
-        """The status of the HTTP response."""
+        """Return the HTTP status of a response with this error code."""
         return int(str(self.value)[:3])
 
 
 NOT_CHANGED = "Nothing is changed"
-"""A refusal that begins so has certainly had no effect. Confluent's API has no code for that, so
-clients look for these words."""
+"""An error message that begins with these words guarantees that the request had no effect.
+Confluent's API has no code for that, so clients look for the words."""
 
 
 class RegistryRefusal(Exception):
-    """A request is not carried out. `str` gives the sentence for the client."""
+    """The registry rejects a request, or fails to serve it. `str()` is the client's message."""
 
     def __init__(self, code: Code, message: str) -> None:
         super().__init__(message)

@@ -1,11 +1,13 @@
-"""What it takes to go on with a topic that another registry has written.
+"""Lets this registry take over a `_schemas` topic that another registry has written.
 
-Registries spell the key of one version or setting in several ways: with `magic` 0 or 1, in any
-order, and in Redpanda with a `seq` that makes each key unique. Compaction compares bytes. So a
-record outlives a tombstone in another spelling, and what was deleted would come back (`LiveKeys`).
+Registries serialize the key of one version or setting in several ways: with `magic` 0 or 1, with
+fields in any order, and in Redpanda with a `seq` that makes each key unique. Compaction compares
+bytes. So a record outlives a tombstone whose key is spelled differently, and what was deleted would
+come back (`LiveKeys`).
 
-Redpanda's writers put the offset that they expect into `seq`, and a record elsewhere has lost a
-race. A move may renumber the offsets, but the winners' numbers still rise (`Races`).
+Redpanda's writers put the offset that they expect into `seq`, and a record at another offset has
+lost a race with another writer. A migration may renumber the offsets, but the winners' numbers
+still rise (`Races`).
 """
 
 from __future__ import annotations
@@ -26,15 +28,21 @@ _TOKEN: Final = re.compile(
 
 
 class LiveKeys:
-    """The keys that have a value in the log, for the entities that have one in another spelling."""
+    """Tracks the record keys that a deletion must write tombstones for, in a topic of mixed origin.
+
+    An entity (a version, config or mode) is only tracked once the log has a record of it with a key
+    that differs from ours, or a record that had no effect.
+    """
 
     def __init__(self) -> None:
         self._live: dict[RegistryEntity, set[bytes]] = {}
         self.unsettled: dict[RegistryEntity, None] = {}
-        """The entities that compaction could change, because the log has a void record of them."""
+        """Compaction could change these entities, because the log still has a record of each that
+        is not in effect. The dict serves as an ordered set."""
 
     def note(self, entity: RegistryEntity, key: bytes, *, has_value: bool, existed: bool) -> None:
-        """A record has taken effect. `existed`: the entity did before it."""
+        """Track a record that has taken effect. `existed` tells whether its entity existed
+        before."""
         self.unsettled.pop(entity, None)
         if entity not in self._live and key == records.key_of(entity):
             return
@@ -42,6 +50,8 @@ class LiveKeys:
         if has_value:
             live.add(key)
             return
+        # A tombstone only removes records with the same bytes in their key. If other keys are left,
+        # the entity would come back once compaction has dropped the tombstone.
         live.discard(key)
         if live:
             self.unsettled[entity] = None
@@ -49,12 +59,15 @@ class LiveKeys:
             del self._live[entity]
 
     def note_void(self, entity: RegistryEntity, key: bytes | None, *, existed: bool) -> None:
-        """A record has no effect, or the entity is gone without a tombstone (`key` is None)."""
+        """Track a record that had no effect, and mark its entity as needing repair.
+
+        `key` is None if the entity was removed without a tombstone.
+        """
         self._keys(entity, existed).update([key] if key else [])
         self.unsettled[entity] = None
 
     def tombstones(self, entity: RegistryEntity) -> list[Record]:
-        """In all spellings."""
+        """Return a tombstone for our own key of the entity, and for each other key that it has."""
         keys = self._live.get(entity, set()) | {records.key_of(entity)}
         return [Record(key=key, value=None) for key in sorted(keys)]
 
@@ -63,32 +76,38 @@ class LiveKeys:
 
 
 class Races:
-    """Tells Redpanda's winners from its losers."""
+    """Finds the records that Redpanda's registry ignores because their writer lost a race.
+
+    A record has won if its `seq` is higher than that of every earlier record.
+    """
 
     def __init__(self) -> None:
         self._highest = -1
         self._winners: dict[int, int] = {}
-        """By `seq`, the hash of the record."""
+        """This maps the `seq` of each record that won its race to a hash of the record."""
         self.lost_versions: dict[RegistryEntity, tuple[SchemaValue, Record]] = {}
-        """The versions whose last record is a loser."""
+        """These are the schema versions whose last record in the log lost its race."""
         self.lost_deletions: set[bytes] = set()
-        """The keys of soft deletions of subjects that have lost."""
+        """These are the keys of the subject soft-deletion records that lost their race."""
 
     def is_first(self, seq: int, record: Record) -> bool:
-        """Has this record won? Asks once for each record that has a value."""
+        """Return whether a record won its race. Call this once for each record with a value."""
         if seq <= self._highest:
             return False
         self._highest, self._winners[seq] = seq, hash((record.key, record.value))
         return True
 
     def is_copy(self, seq: int, record: Record) -> bool:
-        """Is it a winner once more? A mirror repeats records after a failure."""
+        """Return whether a record duplicates an earlier winner, as a mirror's retry can cause."""
         return self._winners.get(seq) == hash((record.key, record.value))
 
 
 def is_respelled(kind: str, one: str, other: str) -> bool:
-    """Are two texts with one id the same schema? Karapace and Redpanda write a schema as its
-    latest client or release spells it. Neither text is parsed as a schema."""
+    """Return whether two texts with the same id are one schema, formatted differently.
+
+    Karapace and Redpanda store a schema as their latest client or release formats it. Neither text
+    is parsed as a schema.
+    """
     if one == other:
         return True
     if kind == "PROTOBUF":
@@ -103,12 +122,15 @@ def is_respelled(kind: str, one: str, other: str) -> bool:
 
 
 def statements(text: str) -> list[tuple[str, ...]]:
-    """What a .proto file says, whatever its layout and order."""
+    """Return the sorted statements of a .proto file, to compare files whatever their layout."""
     return sorted(_statements(text))
 
 
 def _statements(text: str) -> Iterator[tuple[str, ...]]:
-    """Each with the heads of the blocks around it, and with the short names of types."""
+    """Yield each statement of a .proto file as tokens, after the headers of its enclosing blocks.
+
+    Type names lose their package, so qualified and unqualified names compare equal.
+    """
     words: list[str] = []
     heads = [""]
     for token in filter(None, _TOKEN.findall(text)):

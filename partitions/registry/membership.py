@@ -1,4 +1,7 @@
-"""Does a schema belong to a topic? Brokers ask that, and so no schema is parsed here."""
+"""Decides whether a schema is registered for a topic, for brokers that validate records.
+
+This runs in brokers, so it only scans a schema's text and never parses it as a schema.
+"""
 
 from __future__ import annotations
 
@@ -24,8 +27,12 @@ class _Head(msgspec.Struct):
 def belongs(
     state: RegistryState, topic: str, field: str, strategy: str, wanted: int | bytes
 ) -> bool:
-    """`wanted` is an id or a guid, and `field` is `key` or `value`. A soft-deleted version counts,
-    since consumers can still decode with it. Only an alias leads out of the default context."""
+    """Return whether a schema is registered for a topic under the subject name `strategy`.
+
+    `wanted` is the schema's id or GUID, and `field` is `key` or `value`. A soft-deleted version
+    counts, since consumers can still decode with it. An id is looked up in the default context,
+    unless the topic's subject is an alias for one in another context.
+    """
     own = state.aliased(f"{topic}-{field}") if strategy == TOPIC_NAME else ""
     if isinstance(wanted, bytes):
         found = state.guids.get(wanted, [])
@@ -44,7 +51,8 @@ def belongs(
 
 
 def _has_name(schema: StoredSchema, candidates: set[str]) -> bool:
-    """Is one of these the full name of its record, its title, or one of its messages?"""
+    """Return whether a candidate is the schema's Avro name, JSON title or a Protobuf message
+    name."""
     text = schema.value.schema
     if schema.type != "PROTOBUF":
         return _name_of(text, is_avro=schema.type == "AVRO") in candidates

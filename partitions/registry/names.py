@@ -1,7 +1,8 @@
-"""Subjects in contexts. `:.staging:orders-value` is `orders-value` in the context `.staging`.
+"""Parses and builds the names of subjects in contexts, which are the registry's namespaces.
 
-Each context has ids of its own. Subjects of the default context have no prefix. The prefix alone,
-`:.staging:`, stands for the context's settings and mode.
+`:.staging:orders-value` is the subject `orders-value` in the context `.staging`. Each context has
+its own schema ids. Subjects of the default context have no prefix. The prefix alone, `:.staging:`,
+stands for the context's config and mode.
 """
 
 from __future__ import annotations
@@ -10,14 +11,14 @@ from typing import Final
 
 DEFAULT: Final = "."
 GLOBAL: Final = ".__GLOBAL"
-"""It has no subjects, but the settings and the mode that all contexts inherit."""
+"""The global context has no subjects. It holds the config and mode that all contexts inherit."""
 ANY: Final = ":*:"
-"""The prefix of searches in all contexts."""
+"""A subject prefix that begins with this wildcard searches all contexts."""
 _START: Final = ":."
 
 
 def split(subject: str) -> tuple[str, str]:
-    """The context, and the name in it."""
+    """Split a subject into its context and its name: `:.staging:a` gives `.staging` and `a`."""
     if not subject.startswith(_START):
         return DEFAULT, subject
     context, _, name = subject[1:].partition(":")
@@ -25,27 +26,37 @@ def split(subject: str) -> tuple[str, str]:
 
 
 def context_of(subject: str) -> str:
-    """Its name begins with a dot."""
+    """Return the name of a subject's context, such as `.staging`, or `.` for the default
+    context."""
     return split(subject)[0]
 
 
 def joined(context: str, name: str = "") -> str:
-    """The subject as it is stored."""
+    """Return the stored name of a subject in a context: `:.staging:a`, or `a` in the default
+    one."""
     return name if context == DEFAULT else f":{context}:{name}"
 
 
 def within(context: str, given: str) -> str:
-    """The subject that a reference, an alias or a request means where this context is implied."""
+    """Return the stored name of the subject `given`, which is in `context` unless it names its
+    own."""
     return joined(*split(given)) if given.startswith(_START) else joined(context, given)
 
 
 def to_ask(referrer: str, given: str) -> str:
-    """How a client names the subject of a reference. Its URL may imply a context too."""
+    """Return the subject that a client must request for a reference from the subject `referrer`.
+
+    Unlike `within`, this keeps an explicit default context, because the client's URL may imply
+    another.
+    """
     return given if given.startswith(_START) else joined(context_of(referrer), given)
 
 
 def has_prefix(subject: str, prefix: str) -> bool:
-    """A prefix only matches in its own context, unless it begins with ANY."""
+    """Return whether a subject starts with `prefix`, and is in the same context as the prefix.
+
+    A prefix that begins with ANY matches in every context.
+    """
     context, name = split(subject)
     if prefix.startswith(ANY):
         return name.startswith(prefix.removeprefix(ANY))
@@ -54,12 +65,12 @@ def has_prefix(subject: str, prefix: str) -> bool:
 
 
 def is_scope(subject: str | None) -> bool:
-    """Does it stand for a whole context? None stands for the default one."""
+    """Return whether the name stands for a whole context, as `:.staging:` and None (default) do."""
     return not subject or not split(subject)[1]
 
 
 def covers(scope: str | None, subject: str) -> bool:
-    """Is the subject this one, or in the context that it stands for?"""
+    """Return whether `scope` is `subject` itself, the subject's context, or the global context."""
     if not is_scope(scope):
         return subject == scope
     return context_of(scope or "") in (GLOBAL, context_of(subject))

@@ -1,8 +1,8 @@
-"""Reads the committed records of `_schemas` into a `RegistryState`, and knows how recent that is.
+"""Reads the committed records of `_schemas` into a `RegistryState`, and tracks how fresh it is.
 
-Nothing is read in the background. Whoever needs the present state calls `catch_up`, which asks the
-partition's leader where the committed records end, and reads up to there. Callers that arrive while
-the question is under way share the next one.
+Nothing is read in the background. Whoever needs the current state calls `catch_up`, which requests
+the last stable offset from the partition's leader, and reads up to there. Callers that arrive
+during one catch-up share the next.
 """
 
 from __future__ import annotations
@@ -32,21 +32,25 @@ from partitions.registry.codes import Code, RegistryRefusal
 from partitions.registry.state import REASONS_KEPT, RegistryState
 
 Lock = AbstractAsyncContextManager[Any]
-"""It admits its waiters in order."""
+"""This is an async lock that must admit its waiters in the order of their arrival."""
 
 RECENT_S: Final = 0.1
-"""For this long after it was up to date, the state is good for reads by id. A deletion is
-acknowledged so much later."""
+"""For this many seconds after a catch-up began, lookups by schema id are answered from memory. The
+writer delays the acknowledgement of a deletion by as much."""
 SILENCE_S: Final = 1.0
-"""Reads by id do not wait for brokers that have not answered for this long."""
+"""Lookups by schema id stop waiting for the brokers once these have not answered for this many
+seconds."""
 PATIENCE_S: Final = 10.0
-"""Other reads fail after this time."""
+"""Reads that need the current state fail after retrying for this many seconds."""
 _BACKOFF_S: Final = 0.05
 _FETCH_BYTES: Final = 1024 * 1024
 
 
 class RegistryReader:
-    """The state of one instance. A caller may be cancelled at any time."""
+    """Keeps one registry instance's state up to date with the topic `_schemas`.
+
+    Its coroutines may be cancelled at any time.
+    """
 
     def __init__(
         self,
@@ -56,44 +60,58 @@ class RegistryReader:
         tombstones_s: float,
         reasons_kept: int = REASONS_KEPT,
     ) -> None:
-        """`client` does not retry. `tombstones_s`: the topic's `delete.retention.ms`."""
+        """Create a reader with a `client` that must not retry by itself.
+
+        `tombstones_s` is the topic's `delete.retention.ms`, in seconds.
+        """
         self.partition = TopicPartition(topic, 0)
         self.state = RegistryState()
         self.position = -1
-        """The offset of the next record; -1 before the first fetch."""
+        """This is the offset of the next record to read, or -1 before the first fetch."""
         self.changes = 0
-        """Counts the batches that were applied."""
+        """This rises with each applied batch and each restart from the log's beginning, so callers
+        can detect that the state has changed."""
         self.awaited: int | None = None
-        """The offset of a batch. It becomes None if that batch is applied."""
+        """The writer sets this to the offset of a batch that it has produced. The reader resets it
+        to None when it applies that batch, which proves that the batch was committed."""
         self._client = client
         self._now_s = client.network.now_s
         self._lock = lock
         self._tombstones_s = tombstones_s
         self._reasons_kept = reasons_kept
         self._filling = self.state
-        """Another state than `state` while the log is read again."""
+        """Fetched records are applied to this state. It differs from `state` only while the log is
+        read from its start, so that requests never see a half-read log."""
         self._topic_id: bytes | None = None
         self._begun = self._ended = 0
         self._failure: ClientError | None = None
         self._current_s = -inf
-        """The state has all that was committed before this time."""
+        """The state includes every record that was committed before this time."""
         self._read_s = self._now_s()
-        """When it was last at the end of the log, or began at its start."""
+        """At this time, the reader last reached the end of the log, or restarted from its
+        beginning."""
         self._unanswered_s = inf
-        """The time of the first question since the last answer."""
+        """The first catch-up since the last successful one began at this time; infinity if none
+        has."""
 
     @property
     def may_answer_by_id(self) -> bool:
-        """Is the state recent, or can no better one be had?"""
+        """Return whether a lookup by schema id may be answered from memory, without a catch-up.
+
+        It may if the state is fresh enough, or if the brokers are unreachable.
+        """
         return self._now_s() < self._current_s + RECENT_S or self.is_cut_off
 
     @property
     def is_cut_off(self) -> bool:
-        """Have the brokers been silent for too long to wait for them?"""
+        """Return whether catch-ups have gone without success for longer than SILENCE_S."""
         return self._now_s() > self._unanswered_s + SILENCE_S
 
     async def current(self, patience_s: float = PATIENCE_S) -> RegistryState:
-        """The state with all that any instance has acknowledged. Raises RegistryRefusal."""
+        """Return a state that includes every change that any instance has acknowledged.
+
+        Raises RegistryRefusal on a permanent error, or after retrying for `patience_s`.
+        """
         deadline_s = self._now_s() + patience_s
         while True:
             try:
@@ -109,7 +127,10 @@ class RegistryReader:
                 return self.state
 
     async def recent(self) -> RegistryState:
-        """The state for a read by id: it has all acknowledged deletions, unless brokers fail."""
+        """Return a state that is fresh enough for a lookup by schema id.
+
+        It includes all acknowledged deletions, unless the brokers are unreachable.
+        """
         while not self.may_answer_by_id:
             with suppress(ClientError):
                 await self.catch_up()
@@ -118,7 +139,11 @@ class RegistryReader:
         return self.state
 
     async def catch_up(self) -> None:
-        """One attempt to read all that was committed before this call. Raises ClientError."""
+        """Try once to read all records that were committed before this call, or raise
+        ClientError."""
+        # Catch-ups are numbered. One that is already running may have got the end offset before
+        # this call, so only a later one counts. If another caller has completed a later one while
+        # this call waited for the lock, its result is shared.
         too_early = self._begun
         async with self._lock:
             if self._ended <= too_early:
@@ -137,6 +162,8 @@ class RegistryReader:
 
     async def _read(self) -> None:
         end = await self._offset(offsets.LATEST)
+        # An end before our position means a stale leader or a recreated topic, so refresh the
+        # metadata before the topic's id is checked.
         if end < self.position:
             self._client.forget(LeaderDestination(*self.partition))
             await self._client.look_up(LeaderDestination(*self.partition))
@@ -153,11 +180,16 @@ class RegistryReader:
             # A record before `end` may have been compacted away in favour of one after it.
             end = max(end, part.last_stable_offset)
         self._read_s = self._now_s()
+        # A state that was read from the start replaces the old one only now that it is complete.
         if self._filling is not self.state:
             self._filling.keep_ids_of(self.state)
             self.state = self._filling
 
     def _may_have_missed_tombstones(self) -> bool:
+        """Return whether compaction may have dropped a tombstone that this reader has not seen.
+
+        The log must then be read from its start, or the deleted entity would stay in the state.
+        """
         return self._now_s() - self._read_s > max(self._tombstones_s / 2, 2)
 
     async def _begin_again(self) -> None:
@@ -188,6 +220,8 @@ class RegistryReader:
         raise ClientError.of(ErrorCode.OFFSET_NOT_AVAILABLE, "its first records were deleted")
 
     def _apply(self, part: wire.fetch.PartitionData) -> None:
+        # As in a read_committed consumer: a producer's batches are skipped from the first offset of
+        # its aborted transaction until its abort marker.
         aborted = sorted(
             ((each.first_offset, each.producer_id) for each in part.aborted_transactions or ()),
             reverse=True,
@@ -216,7 +250,7 @@ class RegistryReader:
 
 
 def explained(error: ClientError) -> str:
-    """The end of a sentence about a failure of brokers."""
+    """Describe a broker's error for the registry's client, as the end of a sentence."""
     if error.code is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
         return "it does not exist any more."
     return f"{error}." + (" Is a majority of the brokers running?" if error.retriable else "")

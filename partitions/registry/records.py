@@ -1,11 +1,11 @@
-"""The records of `_schemas`. Keys and values are JSON, as Confluent's registry has them.
+"""Defines the records of `_schemas`, whose keys and values are JSON in Confluent's format.
 
 Compaction compares the bytes of keys, so ours have Confluent's fields in Confluent's order.
 
-One record is our own. A hard deletion leaves only a tombstone, and after compaction nothing would
-tell that the schema's id has been used. So it also writes the highest id, as the value of a NOOP,
-which other registries skip. Its key has the fields in the other order, and is therefore not
-replaced by their NOOPs. Each context has such a marker.
+One record is our own, the *id marker*. A permanent deletion leaves only a tombstone, and after
+compaction nothing would show that the schema's id has been used. So a deletion also writes the
+highest id, as the value of a NOOP record, which other registries skip. Its key has the fields in
+the opposite order, so their NOOP records do not replace it. Each context has its own marker.
 """
 
 from __future__ import annotations
@@ -22,17 +22,17 @@ from partitions.records import Record
 from partitions.registry import names
 
 NUMBER_MAX: Final = 2**31 - 1
-"""Of ids and versions."""
+"""Schema ids and version numbers cannot be larger than this."""
 ID_MARKER_START: Final = b'{"magic":0,"keytype":"NOOP"'
 _TENANT: Final = "default"
 
 Id = Annotated[int, Meta(ge=0, le=NUMBER_MAX)]
 Config = dict[str, Any]
-"""Settings by their names in the record, such as `compatibilityLevel`."""
+"""A config holds settings under their names in the record, such as `compatibilityLevel`."""
 
 
 class SchemaReference(Struct, frozen=True):
-    """What a schema imports under `name`."""
+    """A schema's reference to a version of another subject, which it imports under `name`."""
 
     name: str
     subject: str
@@ -40,7 +40,7 @@ class SchemaReference(Struct, frozen=True):
 
 
 class Metadata(Struct, frozen=True, omit_defaults=True):
-    """What users say about a schema."""
+    """The tags and properties that users attach to a schema, in Confluent's format."""
 
     tags: dict[str, list[str]] | None = None
     properties: dict[str, str] | None = None
@@ -48,26 +48,29 @@ class Metadata(Struct, frozen=True, omit_defaults=True):
 
 
 class RegistryEntity(NamedTuple):
-    """What a record sets and its tombstone deletes, however the key is spelled."""
+    """The version, config, mode or context that a record sets and its tombstone deletes.
+
+    Records whose keys are serialized differently can have the same entity.
+    """
 
     kind: str
     subject: str | None
-    """For a context, its name."""
+    """This is the subject's name, or for the kind CONTEXT the context's name."""
     version: int | None = None
 
 
 class Key(Struct):
-    """The key of a record of any kind."""
+    """The decoded key of a record in `_schemas`. `keytype` determines which fields are set."""
 
     keytype: str
     subject: str | None = None
     version: Id | None = None
     context: str | None = None
     seq: int | None = None
-    """Only Redpanda writes it."""
+    """Only Redpanda writes this field: it is the offset that the writer expected for the record."""
 
     def entity(self) -> RegistryEntity | None:
-        """None for records that are events, such as the soft deletion of a subject."""
+        """Return what the record sets or deletes, or None for an event such as DELETE_SUBJECT."""
         if self.keytype == "SCHEMA":
             return RegistryEntity("SCHEMA", self.subject, self.version)
         if self.keytype in ("CONFIG", "MODE"):
@@ -79,14 +82,14 @@ decode_key: Final = msgspec.json.Decoder(Key).decode
 
 
 class SchemaValue(Struct, omit_defaults=True, kw_only=True, rename="camel"):
-    """One version of a subject."""
+    """The value of a SCHEMA record in `_schemas`, which describes one version of a subject."""
 
     subject: str | None = None
     version: int | None = None
     id: Id
     md5: str | None = None
     schema_type: str | None = None
-    """None is Avro."""
+    """The type is PROTOBUF or JSON; None means Avro."""
     references: tuple[SchemaReference, ...] | None = None
     metadata: Metadata | None = None
     rule_set: dict[str, Any] | None = None
@@ -94,7 +97,7 @@ class SchemaValue(Struct, omit_defaults=True, kw_only=True, rename="camel"):
     deleted: bool | None = None
 
     def guid(self) -> bytes:
-        """Confluent's hash of the content, which is the same in every registry."""
+        """Return the schema's GUID: Confluent's MD5 of the content, equal in every registry."""
         if self.md5 and len(given := b64decode(self.md5)) == 16:
             return given
         digest = hashlib.md5(self.schema.encode(), usedforsecurity=False)
@@ -143,25 +146,29 @@ def _words_of_rules(rule_set: dict[str, Any]) -> Iterator[str]:
 
 
 class ModeValue(Struct):
-    """The mode of a subject, or of all."""
+    """The value of a MODE record, which sets a subject or context to a mode such as READONLY."""
 
     mode: str
 
 
 class DeleteSubjectValue(Struct):
-    """The versions up to this one are soft-deleted. Redpanda names none, and means all."""
+    """The value of a DELETE_SUBJECT record, which soft-deletes all versions up to `version`.
+
+    Redpanda omits the version, and means all versions.
+    """
 
     version: Id = NUMBER_MAX
 
 
 class IdMarker(Struct, rename="camel"):
-    """No id up to this one is free."""
+    """The value of the record that prevents the reuse of deleted schemas' ids, up to `max_id`."""
 
     max_id: Id
 
 
 def key_of(entity: RegistryEntity) -> bytes:
-    """In our spelling."""
+    """Serialize the record key of a version, config, mode or context, as Confluent's registry
+    does."""
     kind, subject, version = entity
     if kind == "SCHEMA":
         key = {"keytype": kind, "subject": subject, "version": version, "magic": 1}
@@ -173,40 +180,47 @@ def key_of(entity: RegistryEntity) -> bytes:
 
 
 def tombstone(entity: RegistryEntity) -> Record:
-    """In our spelling."""
+    """Return the tombstone that deletes an entity, with the key as this registry serializes it."""
     return _record(entity, None)
 
 
 def schema(subject: str, version: int, value: SchemaValue | None) -> Record:
-    """A version, or its tombstone."""
+    """Return the record that stores a subject's version, or its tombstone if `value` is None."""
     if value is not None:
         value = msgspec.structs.replace(value, subject=subject, version=version)
     return _record(RegistryEntity("SCHEMA", subject, version), value)
 
 
 def context(name: str, *, exists: bool) -> Record:
-    """A context, or its tombstone."""
+    """Return the record that declares a context, or its tombstone if `exists` is false."""
     value = {"tenant": _TENANT, "context": name} if exists else None
     return _record(RegistryEntity("CONTEXT", name), value)
 
 
 def config(subject: str | None, settings: Config | None) -> Record:
-    """The settings of a subject or of all, or their tombstone."""
+    """Return the record that stores a subject's config, or its tombstone if `settings` is None.
+
+    The subject None stands for all subjects of the default context.
+    """
     return _of_subject("CONFIG", subject, settings)
 
 
 def mode(subject: str | None, name: str | None) -> Record:
-    """The mode of a subject or of all, or its tombstone."""
+    """Return the record that stores a subject's mode, or its tombstone if `name` is None.
+
+    The subject None stands for all subjects of the default context.
+    """
     return _of_subject("MODE", subject, None if name is None else {"mode": name})
 
 
 def delete_subject(subject: str, up_to: int) -> Record:
-    """The soft deletion of a subject's versions."""
+    """Return the record that soft-deletes a subject's versions up to and including `up_to`."""
     return _of_subject("DELETE_SUBJECT", subject, {"version": up_to})
 
 
 def id_marker(context_name: str, max_id: int) -> Record:
-    """See the top of this module."""
+    """Return the record that keeps a context's ids up to `max_id` used after schemas are
+    deleted."""
     key: dict[str, object] = {"magic": 0, "keytype": "NOOP"}
     if context_name != names.DEFAULT:
         key["subject"] = names.joined(context_name)

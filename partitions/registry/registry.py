@@ -1,7 +1,7 @@
-"""One instance of the registry: the operations that need both the log and parsed schemas.
+"""Implements the registry's operations that need both the log and parsed schemas.
 
-Other changes are `await registry.writer.write(decide)` with a function of `changes`, and reads are
-questions to `await registry.reader.current()`.
+For any other change, call `await registry.writer.write(decide)` with a function of `changes`. For a
+read, query the state that `await registry.reader.current()` returns.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from partitions.registry.state import RegistryState, StoredSchema, SubjectVersio
 T = TypeVar("T")
 
 TIMEOUT_S: Final = 5.0
-"""Of each request to a broker."""
+"""Each request from the registry to a broker times out after this many seconds."""
 UNSUPPORTED_SETTINGS: Final = (
     "aliasForDeks",
     "defaultMetadata",
@@ -32,21 +32,25 @@ UNSUPPORTED_SETTINGS: Final = (
     "overrideRuleSet",
     "validateFields",
 )
-"""A mirrored topic may have them. New versions would not be what their owners expect."""
+"""A topic from another registry may contain these settings. A subject that has one accepts no new
+versions, because they would not be what its owners expect."""
 
 
 class Host(Protocol):
-    """What an instance needs besides its clients."""
+    """The locks and threads that the event loop provides to a registry instance."""
 
     def lock(self) -> Lock:
-        """A new lock."""
+        """Return a new async lock that admits its waiters in order."""
 
     async def blocking(self, work: Callable[[], T], *, is_check: bool = False) -> T:
-        """Run a function while other requests go on. Checks do not hold up the others."""
+        """Run `work` without blocking other requests, and return its result.
+
+        `is_check` marks a compatibility check, which may be slow and must not hold up other work.
+        """
 
 
 class Registered(NamedTuple):
-    """The answer to a registration."""
+    """The result of registering a schema: its version in the subject, and the stored schema."""
 
     version: int
     schema: StoredSchema
@@ -57,12 +61,16 @@ class _Outdated(Exception):
 
 
 class RegistryInstance:
-    """Its methods raise RegistryRefusal."""
+    """One running schema registry, without HTTP. Its operations raise RegistryRefusal on
+    failure."""
 
     def __init__(
         self, connect: Callable[[], Client], host: Host, topic: str, tombstones_s: float
     ) -> None:
-        """`connect` makes a new client. The topic exists (see `topic.prepare`)."""
+        """Create an instance on an existing topic (see `topic.prepare`).
+
+        `connect` returns a new Kafka client. `tombstones_s` is how long the topic keeps tombstones.
+        """
         reading, writing = self._clients = connect(), connect()
         reading.retry, writing.retry = NO_RETRY, writer.RETRY
         reading.timeout_s = writing.timeout_s = TIMEOUT_S
@@ -71,10 +79,11 @@ class RegistryInstance:
         self._host = host
         self._now_s = reading.network.now_s
         self._turns: WeakValueDictionary[str, Lock] = WeakValueDictionary()
-        """By subject. Registrations that were checked at once would outdate each other."""
+        """Each subject has a lock that serializes its registrations, because concurrent ones would
+        invalidate each other's compatibility checks."""
 
     def close(self) -> None:
-        """Close the connections."""
+        """Close this instance's connections to the brokers."""
         for client in self._clients:
             client.close()
 
@@ -86,7 +95,10 @@ class RegistryInstance:
         deleted: bool = False,
         current: RegistryState | None = None,
     ) -> SubjectVersion:
-        """The version of a subject that has this schema. `current` saves reading the state."""
+        """Return the version of a subject that has the schema `draft`, or raise RegistryRefusal.
+
+        A caller that has just caught up with the log can pass that state as `current`.
+        """
         state = current or await self.reader.current()
         refusals = []
         for name in (subject, *state.elsewhere(subject)):
@@ -102,7 +114,11 @@ class RegistryInstance:
         raise refusals[0]
 
     async def check(self, subject: str, draft: SchemaDraft, number: int | None = None) -> list[str]:
-        """Why a schema is incompatible with one version, or with those that the level names."""
+        """Return the reasons why `draft` is incompatible with a subject, or an empty list.
+
+        It is compared with version `number`, or by default with all that the compatibility level
+        covers.
+        """
         state = await self.reader.current()
         basis = Basis.of(state, subject, draft)
         earlier = basis.alive[-1:] if number == LATEST else basis.alive
@@ -118,11 +134,14 @@ class RegistryInstance:
         return await self._host.blocking(work, is_check=True)
 
     async def formatted(self, schema: StoredSchema, name: str) -> str:
-        """A schema's text in the format of this name."""
+        """Return a stored schema's text in the output format `name`, such as `resolved`."""
         return await self._host.blocking(partial(checks.formatted, self.reader.state, schema, name))
 
     async def before_change(self) -> RegistryState:
-        """The current state, for a request that is going to write."""
+        """Return the current state for a request that is going to write.
+
+        If that fails, the error tells the client that nothing was changed.
+        """
         try:
             return await self.reader.current()
         except RegistryRefusal as error:
@@ -131,7 +150,11 @@ class RegistryInstance:
     async def register(
         self, subject: str, given: SchemaDraft, current: RegistryState | None = None
     ) -> Registered:
-        """The version that has this schema, which is a new one if there is none."""
+        """Register a schema under a subject, or return the existing version that already has it.
+
+        The checks are slow, so they run on a snapshot of the subject, without the writer's lock. If
+        the subject changes before the write, the registration starts over, until a deadline.
+        """
         deadline_s = self._now_s() + writer.PATIENCE_S
         while self._now_s() < deadline_s:
             state, current = current or await self.before_change(), None
@@ -145,6 +168,8 @@ class RegistryInstance:
             _check_permitted(state, subject, basis, draft)
             turn = self._turns.setdefault(subject, self._host.lock())
             async with turn:
+                # A draft without text has copied the latest schema, which may have been superseded
+                # while this request waited for the lock.
                 if not given.text and Basis.of(self.reader.state, subject, draft) != basis:
                     continue
                 if done := await self._register(subject, draft, basis, deadline_s):
@@ -169,7 +194,7 @@ class RegistryInstance:
     async def _register(
         self, subject: str, draft: SchemaDraft, searched: Basis, deadline_s: float
     ) -> Registered | None:
-        """One attempt. None if the subject changes during it."""
+        """Check and write a new version once. Return None if the subject changed, or time is up."""
         if self._now_s() > deadline_s:
             return None
         state = self.reader.state
@@ -185,6 +210,8 @@ class RegistryInstance:
         value, spellings = await self._host.blocking(work, is_check=True)
         number = draft.version if draft.version > 0 else basis.next_version
 
+        # The writer calls this with the state that its records will directly follow in the log. The
+        # checks above only hold if the subject is unchanged in that state.
         def decide(state: RegistryState) -> writer.RegistryChange[SchemaValue]:
             if Basis.of(state, subject, draft) != basis:
                 raise _Outdated
@@ -200,7 +227,7 @@ class RegistryInstance:
 
 
 def _may_be_repeated(basis: Basis, draft: SchemaDraft) -> list[SubjectVersion]:
-    """The versions that answer a registration if they have its schema."""
+    """Return the existing versions that make this registration a repeat if they have its schema."""
     return [
         each
         for each in (basis.alive[-1:] if draft.version == LATEST else basis.alive)
@@ -229,8 +256,11 @@ def _check_permitted(state: RegistryState, subject: str, basis: Basis, draft: Sc
 def _checked(
     state: RegistryState, subject: str, basis: Basis, draft: SchemaDraft, known: list[StoredSchema]
 ) -> tuple[SchemaValue, list[str]]:
-    """The value of a new version and its other spellings, if it is valid and compatible. An import
-    is not checked."""
+    """Validate a new version and check its compatibility, or raise RegistryRefusal.
+
+    Returns the value to store, and the other texts under which the schema may already be stored. An
+    import is only parsed.
+    """
     is_import = draft.id >= 0
     new = checks.parse(state, basis, draft, is_new=not is_import)
     if not is_import and (why := checks.incompatibilities(state, basis, draft, new, basis.alive)):

@@ -1,4 +1,8 @@
-"""The records that a change needs besides its own, so that compaction cannot alter the state."""
+"""Builds the extra records that keep log compaction from changing the registry's state.
+
+A topic from another registry may hold records that have no effect, such as a second schema with a
+used id. If compaction removed the records that override them, they would take effect.
+"""
 
 from __future__ import annotations
 
@@ -13,11 +17,15 @@ from partitions.registry.records import RegistryEntity
 from partitions.registry.state import RegistryState
 
 BYTES: Final = 256 * 1024
-"""Repairs are written in transactions of about this size."""
+"""Repair records are written in transactions of about this many bytes."""
 
 
 def due(state: RegistryState) -> list[Record]:
-    """The next of the records that remove void ones from the log. They change no answer."""
+    """Return the next batch of records that let compaction remove ineffective ones from the log.
+
+    Writing them does not change the registry's answers. An empty list means that nothing needs
+    repair.
+    """
     found: list[Record] = []
     size = 0
     for some in _repairs(state):
@@ -52,7 +60,13 @@ def _present(state: RegistryState, entity: RegistryEntity) -> list[Record]:
 
 
 def completed(state: RegistryState, written: Sequence[Record], *, deletes: bool) -> list[Record]:
-    """With the markers of the highest ids, and each tombstone in all spellings of its key."""
+    """Return a change's records together with those that keep it correct after compaction.
+
+    - An id marker comes first if the log could otherwise forget a context's highest id.
+    - A version's record is preceded by tombstones for skipped records that claim the same id, which
+      would take over the id once the version's earlier record is compacted away.
+    - Each tombstone is repeated for every serialization of its key that the log has.
+    """
     found = [
         records.id_marker(context.name, context.max_id)
         for context in state.contexts.values()

@@ -1,4 +1,4 @@
-"""What would not move in whole from a topic that another registry has written."""
+"""Reports what this registry would skip or restrict in a topic written by another registry."""
 
 from __future__ import annotations
 
@@ -15,22 +15,26 @@ from partitions.registry.registry import UNSUPPORTED_SETTINGS
 from partitions.registry.state import RegistryState
 
 SKIPPED_MAX: Final = 10_000
-"""Of more skipped records, the last ones are named."""
+"""A review names at most this many skipped records: the last ones in the log."""
 
 
 class RegistryFinding(NamedTuple):
-    """Something about a record or a subject that its owners should know."""
+    """A problem with a record or subject that its owners should know before they switch
+    registries."""
 
     kind: str
-    """`skipped`, `limited`, or `ignored` for what the other registry has ignored too."""
+    """The kind is `skipped` for an unusable record, `ignored` if the other registry ignored the
+    record too, or `limited` for a subject or schema that only works in part."""
     offset: int | None
     subject: str | None
     reason: str
 
 
 async def read(client: Client, topic: str, patience_s: float) -> RegistryState:
-    """The state that a registry would have. Nothing is written. Raises RegistryRefusal and
-    ClientError."""
+    """Return the state that a registry would load from `topic`, without writing anything.
+
+    Raises RegistryRefusal or ClientError.
+    """
     (found,) = (await client.metadata([topic])).topics
     if found.error_code:
         raise ClientError.of(found.error_code, f"the topic {topic} cannot be read")
@@ -41,7 +45,7 @@ async def read(client: Client, topic: str, patience_s: float) -> RegistryState:
 
 
 def findings(state: RegistryState) -> Iterator[RegistryFinding]:
-    """It parses every schema, and so it blocks."""
+    """Yield every problem of the loaded state. This parses all schemas, so it blocks."""
     for offset, subject, reason, is_void in state.reasons:
         yield RegistryFinding("ignored" if is_void else "skipped", offset, subject, reason)
     if unnamed := state.skipped - len(state.reasons):

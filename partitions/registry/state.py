@@ -1,7 +1,7 @@
-"""What the records of `_schemas` amount to: subjects, their versions, schemas by id, settings.
+"""Holds the registry's state, built from the records of `_schemas`: subjects, schemas, settings.
 
-Schemas are kept as text, and not parsed. `apply` never raises: a record that cannot be used is
-counted and skipped, and the id and the version that it may have are not given out again.
+Schemas are kept as text, and not parsed. `apply` never raises: an unusable record is counted and
+skipped, and the id and version number that it may contain are never reused.
 """
 
 from __future__ import annotations
@@ -27,7 +27,8 @@ REASONS_KEPT: Final = 20
 _ID: Final = re.compile(rb'"id"\s*:\s*"?(\d{1,10})')
 _UNREADABLE: Final = (MsgspecError, ValueError, RecursionError)
 _NO_VALUES: Final = (None, b"", b"null")
-"""Older releases of Karapace delete with an empty value."""
+"""Any of these record values is a tombstone. Older releases of Karapace delete with an empty
+value."""
 _schema: Final = Decoder(SchemaValue).decode
 _config: Final = Decoder(Config).decode
 _mode: Final = Decoder(records.ModeValue).decode
@@ -36,37 +37,39 @@ _marker: Final = Decoder(records.IdMarker).decode
 
 
 class StoredSchema(Struct, eq=False):
-    """What an id stands for. It exists as long as a version has it, even a soft-deleted one."""
+    """The schema that an id stands for. It exists while any version uses it, even a soft-deleted
+    one."""
 
     value: SchemaValue
-    """Without subject, version and deletion."""
+    """In this value, the fields `subject`, `version` and `deleted` are unset, because many versions
+    can share the schema."""
     context: str
     guid: bytes
     uses: list[tuple[str, int]]
-    """Subjects and versions."""
+    """This lists the subject and version number of each version that has this schema."""
     spellings: tuple[bytes, ...] = ()
-    """Digests of its canonical, its normalized and its sorted text, once somebody has parsed it.
-    Avro with references has three more, with these written out."""
+    """This caches the digests of the schema's canonical, normalized and key-sorted text, once it
+    has been parsed. An Avro schema with references has three more, with the references inlined."""
 
     @property
     def id(self) -> int:
-        """Its id."""
+        """Return the schema's id, which is unique within its context."""
         return self.value.id
 
     @property
     def type(self) -> str:
-        """AVRO, PROTOBUF or JSON."""
+        """Return the schema's format: AVRO, PROTOBUF or JSON."""
         return self.value.schema_type or "AVRO"
 
     @only_reads
     def targets(self) -> set[tuple[str, int]]:
-        """The subjects and versions that it refers to."""
+        """Return the subject and version number of each schema that this schema references."""
         references = self.value.references or ()
         return {(names.within(self.context, each.subject), each.version) for each in references}
 
 
 class SubjectVersion(Struct, frozen=True):
-    """One version of a subject."""
+    """One numbered version of a subject. `is_deleted` means that it is soft-deleted."""
 
     subject: str
     number: int
@@ -76,71 +79,77 @@ class SubjectVersion(Struct, frozen=True):
 
 
 class Context(Struct):
-    """The ids of one context."""
+    """A namespace of the registry, with its schemas by id and the highest id that it has used."""
 
     name: str
     schemas: dict[int, StoredSchema] = {}
     max_id: int = 0
     marked_id: int = 0
-    """The highest id that the log remembers even if all schemas are deleted."""
+    """This is the id in the context's last id marker. The log remembers it even if all schemas are
+    deleted."""
     is_declared: bool = False
-    """Does the log have its record? Its ids stay used after that is deleted."""
+    """True if the log has a CONTEXT record for this context. The ids stay used after that record is
+    deleted."""
 
 
 class Skipped(NamedTuple):
-    """A record that has no effect."""
+    """A record of `_schemas` that the registry has not applied, with the reason."""
 
     offset: int
     subject: str | None
     reason: str
     is_void: bool = False
-    """The registry that wrote it has ignored it too."""
+    """True if the registry that wrote the record has ignored it too."""
 
 
 class RegistryState:
-    """The registry after some prefix of the log. The subject None has the settings for all
-    subjects of the default context."""
+    """The registry's subjects, schemas and settings after some prefix of the log has been applied.
+
+    The subject None holds the settings for all subjects of the default context.
+    """
 
     def __init__(self, reasons_kept: int = REASONS_KEPT) -> None:
         self.subjects: dict[str, dict[int, SubjectVersion]] = {}
         self.contexts = {names.DEFAULT: Context(names.DEFAULT)}
         self.schemas = self.contexts[names.DEFAULT].schemas
-        """Those of the default context."""
+        """These are the schemas of the default context, by id."""
         self.guids: dict[bytes, list[StoredSchema]] = {}
         self.referrers: dict[tuple[str, int], set[StoredSchema]] = {}
-        """The schemas that refer to a subject's version."""
+        """This maps a subject and version number to the schemas that reference that version."""
         self.configs: dict[str | None, Config] = {}
         self.modes: dict[str | None, str] = {}
         self.keys = foreign.LiveKeys()
         self.races = foreign.Races()
         self.skipped = 0
         self.reasons: deque[Skipped] = deque(maxlen=reasons_kept)
-        """The last records that were skipped. Whoever reports them removes them."""
+        """These are the most recently skipped records. Code that reports them also removes them."""
         self._skipped_versions: dict[str, int] = {}
         self._rivals: dict[RegistryEntity, StoredSchema] = {}
-        """Skipped versions, and the schema whose id they claim."""
+        """This maps each version that was skipped for claiming a used id to the schema that has the
+        id."""
 
     # --- questions
 
     @only_reads
     def versions(self, subject: str, *, deleted: bool = False) -> list[SubjectVersion]:
-        """In ascending order; with `deleted`, also the soft-deleted ones."""
+        """Return a subject's versions in ascending order; with `deleted`, also soft-deleted
+        ones."""
         found = self.subjects.get(subject, {})
         return [found[n] for n in sorted(found) if deleted or not found[n].is_deleted]
 
     @only_reads
     def version(self, subject: str, number: int) -> SubjectVersion | None:
-        """Also if it is soft-deleted."""
+        """Return a subject's version, even if it is soft-deleted, or None if it does not exist."""
         return self.subjects.get(subject, {}).get(number)
 
     @only_reads
     def context(self, name: str = names.DEFAULT) -> Context:
-        """An empty one if there is none."""
+        """Return the context with this name, or an empty one that is not added to the state."""
         return self.contexts.get(name) or Context(name)
 
     @only_reads
     def context_names(self) -> list[str]:
-        """Sorted, so the default one is first."""
+        """Return the sorted names of the contexts that exist; the default context comes first."""
         return sorted(
             name
             for name, each in self.contexts.items()
@@ -149,8 +158,10 @@ class RegistryState:
 
     @only_reads
     def elsewhere(self, subject: str) -> list[str]:
-        """The subjects with this name in other contexts. They answer reads that name no context,
-        if the default one cannot."""
+        """Return the subjects that have the same name as `subject`, in other contexts.
+
+        A read that names no context falls back on them if the default context has no answer.
+        """
         if names.context_of(subject) != names.DEFAULT:
             return []
         found = (names.joined(name, subject) for name in self.contexts if name != names.DEFAULT)
@@ -158,7 +169,10 @@ class RegistryState:
 
     @only_reads
     def aliased(self, subject: str) -> str:
-        """The subject that this one stands for, or itself. An alias of an alias is not followed."""
+        """Return the subject that `subject` is an alias for, or `subject` itself.
+
+        An alias of an alias is not followed.
+        """
         alias = self.configs.get(subject, {}).get("alias")
         if not alias or not isinstance(alias, str) or names.is_scope(subject):
             return subject
@@ -166,7 +180,11 @@ class RegistryState:
 
     @only_reads
     def by_id(self, number: int, subject: str = "") -> StoredSchema | None:
-        """What an id means to a reader of this subject, or in the context that it stands for."""
+        """Return the schema with this id as a reader of `subject` sees it, or None.
+
+        Each context has its own ids, so `subject` selects the context. It may also name a context
+        alone.
+        """
         subject = self.aliased(subject)
         if len(self.contexts) == 1 and not subject.startswith(":"):
             return self.schemas.get(number)
@@ -178,30 +196,32 @@ class RegistryState:
 
     @only_reads
     def uses(self, schema: StoredSchema, *, deleted: bool = False) -> list[SubjectVersion]:
-        """The versions that have this schema."""
+        """Return the versions that have this schema; with `deleted`, also soft-deleted ones."""
         found = (self.subjects[subject][number] for subject, number in sorted(schema.uses))
         return [each for each in found if deleted or not each.is_deleted]
 
     @only_reads
     def referring(self, version: SubjectVersion, *, deleted: bool = False) -> list[SubjectVersion]:
-        """The versions whose schemas refer to this one."""
+        """Return the versions whose schemas reference `version`; with `deleted`, soft-deleted
+        too."""
         found = self.referrers.get((version.subject, version.number), ())
         ordered = sorted(found, key=lambda each: (each.context, each.id))
         return [use for each in ordered for use in self.uses(each, deleted=deleted)]
 
     @only_reads
     def is_referred_to(self, version: SubjectVersion) -> bool:
-        """By a version that is not deleted? Then this one cannot be deleted either."""
+        """Return whether a live version references `version`, which then cannot be deleted."""
         return any(map(self.uses, self.referrers.get((version.subject, version.number), ())))
 
     @only_reads
     def next_version(self, subject: str) -> int:
-        """The number of a new version."""
+        """Return the number for a subject's next version, above any stored or skipped version."""
         return max([self._skipped_versions.get(subject, 0), *self.subjects.get(subject, ())]) + 1
 
     @only_reads
     def config(self, subject: str | None) -> Config:
-        """The settings that are in effect. An alias is not inherited."""
+        """Return a subject's effective config, with what it inherits. An alias is never
+        inherited."""
         found = dict(DEFAULT_CONFIG)
         for scope in _scopes(subject):
             found.pop("alias", None)
@@ -210,7 +230,7 @@ class RegistryState:
 
     @only_reads
     def mode(self, subject: str | None) -> str:
-        """The mode that is in effect."""
+        """Return a subject's effective mode: the most specific, unless one is READONLY_OVERRIDE."""
         found = [self.modes[scope] for scope in _scopes(subject) if scope in self.modes]
         if "READONLY_OVERRIDE" in (*found, self.modes.get(None)):
             return "READONLY_OVERRIDE"
@@ -218,7 +238,7 @@ class RegistryState:
 
     @only_reads
     def has(self, entity: RegistryEntity) -> bool:
-        """Does it exist?"""
+        """Return whether this version, config, mode or context currently exists."""
         kind, subject, number = entity
         if kind == "SCHEMA":
             return number in self.subjects.get(subject or "", ())
@@ -228,7 +248,10 @@ class RegistryState:
 
     @only_reads
     def rivals_of(self, entity: RegistryEntity) -> list[RegistryEntity]:
-        """The skipped versions that would get this version's id if its record were replaced."""
+        """Return the skipped versions that claim the schema id of the version `entity`.
+
+        If compaction removed this version's record, a new reader would give the id to one of them.
+        """
         found = self.version(entity.subject or "", entity.version or 0)
         if found is None or entity.kind != "SCHEMA":
             return []
@@ -238,7 +261,7 @@ class RegistryState:
     # --- records
 
     def apply_batch(self, header: BatchHeader, batch: memoryview, start: int) -> None:
-        """Take the records of a committed batch into account, from the offset `start` on."""
+        """Apply the records of a committed batch, from the offset `start` on."""
         try:
             for record in iter_records(batch, errors="replace"):
                 if record.offset >= start:
@@ -247,7 +270,7 @@ class RegistryState:
             self.skip(Skipped(header.base_offset, None, str(error)), ids=header.records_count)
 
     def apply(self, record: Record) -> None:
-        """Take the next committed record into account."""
+        """Apply the next committed record of `_schemas`, or skip it if it is unusable."""
         key, value = None, None if record.value in _NO_VALUES else record.value
         if not record.key and value is None:
             return
@@ -265,7 +288,8 @@ class RegistryState:
                 self._reserve_id(key.subject if key else None, value)
 
     def skip(self, skipped: Skipped, ids: int = 0) -> None:
-        """Count what cannot be used, and leave out as many `ids` as it may have."""
+        """Note a skipped record or batch, and reserve in each context the `ids` that it may
+        contain."""
         self.skipped += 1
         self.reasons.append(skipped)
         if ids:
@@ -273,7 +297,10 @@ class RegistryState:
                 context.max_id = min(context.max_id + ids, NUMBER_MAX)
 
     def keep_ids_of(self, earlier: RegistryState) -> None:
-        """The log has been read again, and may have forgotten ids."""
+        """Carry over the highest ids from the `earlier` state, after the log was read again.
+
+        The log may have forgotten ids meanwhile, and they must not be reused.
+        """
         for name, each in earlier.contexts.items():
             context = self.contexts.setdefault(name, Context(name))
             context.max_id = max(context.max_id, each.max_id)
@@ -283,13 +310,16 @@ class RegistryState:
         return self.contexts.get(name) or self.contexts.setdefault(name, Context(name))
 
     def _reserve_id(self, subject: str | None, value: bytes) -> None:
-        """Ids are given out in order, so one that cannot be found is at most the next."""
+        """Mark the schema id in an unusable record as used.
+
+        If the record shows no id, the next one is reserved, because ids are assigned in order.
+        """
         context = self._context_of(subject)
         found = [number for each in _ID.findall(value) if (number := int(each)) <= NUMBER_MAX]
         context.max_id = max(context.max_id, *found or [min(context.max_id + 1, NUMBER_MAX)])
 
     def _has_won(self, key: Key, seq: int, record: Record) -> bool:
-        """Does a record of Redpanda count?"""
+        """Return whether to apply a record that Redpanda wrote, and note it if it lost its race."""
         races, entity = self.races, key.entity()
         if races.is_first(seq, record):
             return True
@@ -352,9 +382,12 @@ class RegistryState:
         self.subjects.setdefault(subject, {})[number] = version
 
     def _adopt_losers(self, subject: str, value: SchemaValue) -> None:
-        """Earlier releases let the loser of a race count. If a version of theirs has its id or
-        refers to it, clients have that id, so it still counts. This release removes losers from
-        the log before it writes."""
+        """Apply the Redpanda records that lost a race, but that the version `value` depends on.
+
+        Earlier releases applied the losers. If a version that they wrote shares a loser's id or
+        references it, clients have that id, so the loser must still count. This release removes
+        losers from the log before it writes.
+        """
         context = self._context_of(subject)
         known, targets = (
             context.schemas.get(value.id),
@@ -425,7 +458,8 @@ class RegistryState:
                 self.subjects[subject][old.number] = new
 
     def _clear(self, scope: str | None) -> None:
-        """Forget soft-deleted versions. Confluent's registry does so before an import."""
+        """Remove the soft-deleted versions in `scope`, as Confluent's registry does before an
+        import."""
         for name in [each for each in self.subjects if not scope or names.covers(scope, each)]:
             for each in self.versions(name, deleted=True):
                 if each.is_deleted:
@@ -437,7 +471,7 @@ class RegistryState:
 
 @only_reads
 def _scopes(subject: str | None) -> list[str | None]:
-    """Whose settings count for a subject, the widest first."""
+    """Return the names whose settings a subject inherits: global, its context, then itself."""
     context = names.joined(names.context_of(subject or "")) or None
     return list(dict.fromkeys([names.joined(names.GLOBAL), context, subject]))
 

@@ -13,14 +13,15 @@ from partitions.registry.codes import Code, RegistryRefusal
 DEFAULT: Final = "_schemas"
 REPLICAS: Final = 3
 CONFIGS: Final = {"cleanup.policy": "compact", "max.message.bytes": str(8 * 1024 * 1024)}
-"""The largest schema has 1 MiB, and grows when it is quoted."""
+"""The registry creates its topic with these settings. The largest schema has 1 MiB, and grows when
+it is escaped as a JSON string."""
 
 
 async def prepare(client: Client, topic: str, replicas: int | None = None) -> float:
-    """Returns for how many seconds the topic keeps tombstones. Raises RegistryRefusal and
-    ClientError.
+    """Create or validate the registry's topic, and return for how many seconds it keeps tombstones.
 
-    A new topic has `replicas`; by default three, or one on each broker of a smaller cluster.
+    A new topic has `replicas`; by default three, or one on each broker of a smaller cluster. Raises
+    RegistryRefusal or ClientError.
     """
     (found,) = (await client.metadata([topic])).topics
     if found.error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
@@ -41,6 +42,7 @@ async def prepare(client: Client, topic: str, replicas: int | None = None) -> fl
 
 
 async def _brokers(client: Client) -> int:
-    """Also those that are down: the topic stays as it is created."""
+    """Count the brokers, including those that are down, since the replication factor is
+    permanent."""
     request = wire.describe_cluster.DescribeClusterRequest(include_fenced_brokers=True)
     return len((await client.request(ANY, request)).brokers)

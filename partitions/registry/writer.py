@@ -1,15 +1,22 @@
 """Writes changes to `_schemas`, each in a transaction, as if there were only one instance.
 
-A change is decided on the state at some position of the log. Its batch is written, and committed
+A change is decided on the state at some position of the log. Its batch is produced, and committed
 only if no other record lies between that position and the batch. So no two changes are decided on
 the same state, whatever the clocks say and whoever else writes to the topic.
 
-All instances have one transactional id. An instance that wants to write takes it over, which aborts
-the open transaction of another, perhaps a dead one. That one waits for its turn: until it sees a
-change in the log.
+For example, a writer has read up to offset 7, and picks the unused id 3:
 
-The log alone says whether a change has taken effect. It is acknowledged when this instance has read
-it as committed, so every other instance can read it too.
+| Its batch lands at | In between                      | The writer
+| offset 7           | nothing                         | commits
+| offset 9           | an aborted batch and its marker | commits, as the state is unchanged
+| offset 9           | another's committed change      | aborts and decides again
+
+All instances share one transactional id. An instance that wants to write takes it over, which
+fences the previous owner and aborts its open transaction, even if that owner has crashed. A fenced
+instance backs off until it sees a change in the log, or for at most a second.
+
+Only the log tells whether a change has taken effect. A change is acknowledged when this instance
+has read it back as committed, so every other instance can read it too.
 """
 
 from __future__ import annotations
@@ -37,12 +44,13 @@ from partitions.registry.state import RegistryState
 T = TypeVar("T")
 
 PATIENCE_S: Final = 15.0
-"""No attempt to write begins later than this after the request."""
+"""The writer starts no new attempt once a request is this many seconds old."""
 RETRY: Final = RetryPolicy(2, 0.02, TRANSIENT | {ErrorCode.CONCURRENT_TRANSACTIONS})
-"""For the writer's client."""
+"""The writer's Kafka client retries its requests with this policy."""
 _TRANSACTION_MS: Final = 10_000
 _TURN_S: Final = 1.0
-"""An instance that has taken over gets this long for its change."""
+"""An instance that has taken over the transactional id gets this many seconds for its change,
+before a fenced instance takes the id back."""
 _POLL_S: Final = 0.02
 _FENCED: Final = frozenset(
     [
@@ -57,7 +65,10 @@ _TOO_LARGE: Final = (ErrorCode.MESSAGE_TOO_LARGE, ErrorCode.RECORD_LIST_TOO_LARG
 
 
 class RegistryChange(NamedTuple, Generic[T]):
-    """The records of one transaction, perhaps none, and the answer once they are committed."""
+    """The records to write in one transaction, and the result to return once they are committed.
+
+    There may be no records. `deletes` marks a deletion, whose acknowledgement the writer delays.
+    """
 
     result: T
     records: Sequence[Record] = ()
@@ -70,12 +81,12 @@ class _Producer(NamedTuple):
 
 
 def transactional_id(topic: str) -> str:
-    """The one of all instances."""
+    """Return the transactional id that all registry instances on this topic share."""
     return f"schema-registry-{topic}"
 
 
 class RegistryWriter:
-    """Writes one change at a time. A caller may be cancelled at any time."""
+    """Commits one change at a time to `_schemas`. Its coroutines may be cancelled at any time."""
 
     def __init__(self, client: Client, reader: RegistryReader, lock: Lock) -> None:
         self._client = client
@@ -85,28 +96,40 @@ class RegistryWriter:
         self._name = transactional_id(reader.partition.topic)
         self._home = CoordinatorDestination(self._name, KeyType.TRANSACTION)
         self._producer: _Producer | None = None
-        """For the next transaction. None during one, so that a failed one is never continued."""
+        """This is the producer id and epoch for the next transaction. It is None during a
+        transaction, so that a failed or cancelled one is never continued."""
         self._changes = 0
-        """The reader's count when `_producer` was last known to be good."""
+        """This is `reader.changes` from when `_producer` was last known to be valid. If the count
+        has moved since, another instance has probably fenced this one."""
 
     async def prepare(self) -> None:
-        """Find the coordinator. In a new cluster that makes the brokers create its topic, which the
-        first change would have to wait for. Raises ClientError."""
+        """Find the transaction coordinator ahead of the first change, or raise ClientError.
+
+        In a new cluster, this makes the brokers create `__transaction_state`, which the first
+        change would otherwise have to wait for.
+        """
         await self._client.locate(self._home)
 
     async def write(self, decide: Callable[[RegistryState], RegistryChange[T]]) -> T:
-        """Carry out what `decide` makes of the present state. It may be asked several times, and
-        its exceptions are passed on. Raises RegistryRefusal."""
+        """Commit the change that `decide` derives from the current state, and return its result.
+
+        `decide` may be called several times, and its exceptions propagate. Raises RegistryRefusal
+        if the change cannot be written in time.
+        """
         deadline_s = self._network.now_s() + PATIENCE_S
         async with self._lock:
             change = await self._write(decide, deadline_s)
+        # Other instances answer lookups by id from a state that is up to RECENT_S old. Wait that
+        # long, so that none serves a schema after its deletion was acknowledged.
         if change.deletes:
             await self._network.sleep(RECENT_S * 1.1)  # clocks may differ in speed
         return change.result
 
     async def repair(self) -> None:
-        """Remove records of other registries that compaction would bring back. Raises
-        RegistryRefusal."""
+        """Write tombstones for other registries' records that compaction could bring into effect.
+
+        Raises RegistryRefusal.
+        """
         await self.write(lambda state: RegistryChange(None, repairs.due(state)))
 
     async def _write(
@@ -120,9 +143,12 @@ class RegistryWriter:
                 change = decide(reader.state)
                 if not change.records:
                     return change
+                # Taking over may reveal changes of the previous owner, so decide again afterwards.
                 if self._producer is None or self._changes != reader.changes:
                     await self._take_over()
                     change = decide(reader.state)
+                # Repairs go first, each batch in its own transaction, and then the loop starts
+                # over.
                 if change.records and (first := repairs.due(reader.state)):
                     if await self._transact(RegistryChange(None, first), deadline_s):
                         continue
@@ -135,7 +161,8 @@ class RegistryWriter:
         raise self._refusal(Code.TIMEOUT, why)
 
     async def _take_over(self) -> None:
-        """Fence all other instances, end their transaction, and read what they have written."""
+        """Fence all other instances, end their open transaction, and read what they have
+        written."""
         self._producer = None
         request = wire.init_producer_id.InitProducerIdRequest(
             transactional_id=self._name, transaction_timeout=_TRANSACTION_MS
@@ -146,11 +173,17 @@ class RegistryWriter:
         self._changes = self._reader.changes
 
     async def _transact(self, change: RegistryChange[Any], deadline_s: float) -> bool:
-        """Is it committed? After False or a ClientError, it never will be."""
+        """Write a change in one transaction, and return whether it was committed.
+
+        After False or a ClientError, it never will be. If the outcome stays unknown,
+        RegistryRefusal is raised.
+        """
         reader, producer, self._producer = self._reader, self._producer, None
         assert producer is not None
         decided_at = reader.changes
         written = repairs.completed(reader.state, change.records, deletes=change.deletes)
+        # Produce first and validate afterwards: only the batch's offset shows whether another
+        # record got in before it, and until the commit no reader sees the batch.
         offset = await self._produce(producer, written)
         if not await self._is_next(offset, decided_at, deadline_s):
             await self._end(producer, commits=False)
@@ -175,14 +208,21 @@ class RegistryWriter:
         )
 
     async def _is_next(self, offset: int, decided_at: int, deadline_s: float) -> bool:
-        """Is there no record between the state of the decision and the batch at `offset`?"""
+        """Return whether the batch at `offset` directly follows the state that it was decided
+        on."""
         reader = self._reader
+        # The reader cannot pass `offset`, because the open transaction holds back the last stable
+        # offset there. On its way, it must not find a committed batch.
         while reader.position < offset and self._network.now_s() < deadline_s:
             await self._read_on()
         return reader.position == offset and reader.changes == decided_at
 
     async def _commit(self, producer: _Producer, offset: int, deadline_s: float) -> bool:
-        """Ask for the commit, and read the outcome from the log."""
+        """Request the commit, and return whether the log shows the batch at `offset` as committed.
+
+        The response to EndTxn can be lost, so it does not decide. Once the reader has passed
+        `offset`, it has either applied the batch or skipped it as aborted.
+        """
         reader, why = self._reader, "the transaction does not end."
         deadline_s = max(deadline_s, self._network.now_s() + _TURN_S)
         is_decided = False
@@ -214,7 +254,10 @@ class RegistryWriter:
             self._producer = _Producer(response.producer_id, response.producer_epoch)
 
     async def _read_on(self) -> None:
-        """Wait a while for committed records. Not on the reader's connection: others need it."""
+        """Wait up to 250 ms for new committed records, then let the reader catch up.
+
+        The long poll uses the writer's connection, so that it does not block the reader's.
+        """
         partition, position = self._reader.partition, self._reader.position
         await records.fetch(
             self._client, partition, position, wait_ms=250, max_bytes=1, committed=True
@@ -222,7 +265,7 @@ class RegistryWriter:
         await self._reader.catch_up()
 
     async def _recover(self, error: ClientError) -> None:
-        """Wait until another attempt makes sense, or raise RegistryRefusal."""
+        """Back off after a failed write, or raise RegistryRefusal if a retry cannot help."""
         if error.code in _TOO_LARGE:
             raise self._refusal(Code.SCHEMA_TOO_LARGE, "the change exceeds its max.message.bytes.")
         if error.code in _FENCED:
@@ -233,7 +276,10 @@ class RegistryWriter:
             raise self._refusal(Code.STORE_ERROR, explained(error)) from error
 
     async def _wait_for_turn(self) -> None:
-        """Without this, two instances could abort each other's transactions for ever."""
+        """Back off until another instance has committed a change, for at most `_TURN_S` seconds.
+
+        Without this, two instances could abort each other's transactions forever.
+        """
         reader, seen = self._reader, self._reader.changes
         until_s = self._network.now_s() + _TURN_S
         while reader.changes == seen and self._network.now_s() < until_s:

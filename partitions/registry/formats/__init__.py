@@ -1,9 +1,15 @@
-"""Avro, Protobuf and JSON Schema: their texts, their rules of compatibility, and their data.
+"""Parses Avro, Protobuf and JSON Schema, checks compatibility, and encodes and decodes values.
 
 `parse` gives a `ParsedSchema`, which has the text that a registry stores, and encodes and decodes
 values. `check` compares it with earlier versions. References are passed in as texts, so no schema
 makes this package read a file or open a connection. Both functions block, may run in any thread,
-and end by themselves at the `limits`. A format's libraries are imported when it is first used.
+and abort when they exceed the `limits`. A format's libraries are imported when it is first used.
+
+- All formats share `parsing`, `schema`, `compatibility`, `comparison`, `limits` and `errors`.
+- Avro is in `avro`, with `avro_types`, `avro_rules` and `avro_data`.
+- JSON Schema is in `json_schema`, with `json_nodes`, `json_rules` and `json_flaws`. `json_text`
+  reads and writes JSON for all formats.
+- Protobuf is in `protobuf`, with `protoc`, `protobuf_rules` and `protobuf_text`.
 """
 
 from __future__ import annotations

@@ -1,4 +1,7 @@
-"""Avro schemas. fastavro has the last word on a new schema's structure, and writes the values."""
+"""Implements `ParsedSchema` for Avro.
+
+The library fastavro does the final validation of a new schema's structure, and encodes values.
+"""
 
 from __future__ import annotations
 

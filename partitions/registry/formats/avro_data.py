@@ -1,11 +1,11 @@
-"""Avro's values as JSON.
+"""Converts Avro values to and from JSON.
 
-The JSON is that of Avro's specification, with two changes for people. A union of null and one
-other type is not wrapped in an object, and logical types are text: dates and times in ISO 8601,
-decimals in digits. The specification's forms are accepted too.
+The JSON is that of Avro's specification, with two changes that make it easier to read. A union of
+null and one other type is not wrapped in an object, and logical types are text: dates and times in
+ISO 8601, decimals in digits. The specification's forms are accepted too.
 
-Records are decoded here and not by fastavro, which bounds neither recursion nor the number of
-values that a few bytes can stand for.
+Records are decoded here and not by fastavro, which limits neither recursion nor the number of
+values that a few bytes can expand to.
 """
 
 from __future__ import annotations
@@ -104,6 +104,8 @@ class AvroDataDecoder:
         return None if kind == "null" else self._take(1) != b"\0"
 
     def _count(self, name: str) -> str:
+        """Charge one value, or a long `name` in the output, to the payload's limit; return
+        `name`."""
         self._values_left -= len(name) // 64 if name else 1
         if self._values_left < 0:
             raise InvalidData("It stands for more values than the limit for its size.")
@@ -136,7 +138,7 @@ class AvroDataDecoder:
 
 
 def read_long(data: bytes, position: int) -> tuple[int, int]:
-    """A variable-length zigzag integer, and the position after it."""
+    """Decode the zigzag varint at `position`, and return it with the position after it."""
     number = shift = 0
     for byte in data[position : position + 10]:
         number |= (byte & 0x7F) << shift
@@ -150,6 +152,8 @@ def _real(data: bytes) -> float | str:
     number: float = struct.unpack("<f" if len(data) == 4 else "<d", data)[0]
     if not math.isfinite(number):
         return _NOT_FINITE[str(number)]
+    # For a 32-bit float, find the shortest decimal that reads back to the same bits, so that 0.1 is
+    # not shown as 0.10000000149011612.
     for digits in (6, 7, 8, 9) if len(data) == 4 else ():
         with suppress(OverflowError):
             if struct.pack("<f", short := float(f"{number:.{digits}g}")) == data:
@@ -166,7 +170,7 @@ def bytes_text(one: Type, data: bytes) -> str:
 
 
 def _time_text(number: int, name: str, digits: int) -> str | int:
-    """A number that is no time of the calendar stays a number."""
+    """Format an Avro date, time or timestamp in ISO 8601, or return the number if out of range."""
     seconds, fraction = divmod(number, 10**digits)
     try:
         if name == "date":
@@ -180,7 +184,10 @@ def _time_text(number: int, name: str, digits: int) -> str | int:
 
 
 class Converter:
-    """From JSON to what fastavro writes with the bare schema, in which branches are named."""
+    """Validates a JSON value against an Avro type, and converts it for fastavro's writer.
+
+    The writer must use the schema in the style `bare`. Each union value names its branch.
+    """
 
     def __init__(self, budget: Budget, is_default: bool = False) -> None:
         self._budget = budget

@@ -1,4 +1,4 @@
-"""Schema resolution of Avro's specification: which writers a reader can read."""
+"""Decides whether one Avro schema can read data written with another, by Avro's specification."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
-"""An Avro schema as a graph of types, and back as the JSON that Avro for Java writes.
+"""Parses an Avro schema into a graph of types, and writes it back as Avro for Java would.
 
-fastavro keeps neither the attributes' order nor the links between named types. The stored text
-needs the first, and the rules of resolution need the second.
+fastavro keeps neither the order of attributes nor the links between named types. The stored text
+needs the order, and the compatibility rules need the links.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ _CONTENT: Final = {"record": "fields", "error": "fields", "enum": "symbols", "fi
 _OF_NAMED: Final = ("type", "name", "namespace", "doc", "aliases")
 _OF_FIELD: Final = ("name", "type", "doc", "default", "order", "aliases")
 _RESERVED: Final = (*_OF_NAMED, *_INNER.values(), *_CONTENT.values())
-"""Avro for Java drops these from a type on which they mean nothing."""
+"""Avro for Java drops these attributes from any type for which they have no meaning."""
 _NAME: Final = re.compile(r"[^\W\d]\w*")
 _DIGITS_MAX: Final = 4000  # Python converts no longer integers to text.
 
@@ -39,7 +39,7 @@ class Type:
 
     @property
     def label(self) -> str:
-        """What tells it from the other branches of a union."""
+        """Return the name that identifies this type among the branches of a union."""
         return self.name or self.kind
 
     @property
@@ -48,12 +48,15 @@ class Type:
 
     @property
     def is_optional(self) -> bool:
-        """Whether it is a union of null and one other type."""
+        """Return whether this type is a union of null and one other type."""
         return len(self.inner) == 2 and "null" in (self.inner[0].kind, self.inner[1].kind)
 
     @property
     def decimal(self) -> tuple[int, int] | None:
-        """The precision and scale of a valid decimal. Avro ignores invalid logical types."""
+        """Return the precision and scale if this type is a valid decimal, and otherwise None.
+
+        Avro ignores an invalid logical type, so that is no error.
+        """
         if self.source.get("logicalType") != "decimal" or self.kind not in ("bytes", "fixed"):
             return None
         precision, scale = self.source.get("precision"), self.source.get("scale", 0)
@@ -72,7 +75,7 @@ class AvroField:
 
 
 class AvroSchemaReader:
-    """Reads one document. It may use the `known` types, and adds its own to them."""
+    """Parses one Avro schema, which may use the `known` named types and adds its own to them."""
 
     def __init__(self, known: dict[str, Type], checks_names: bool, budget: Budget) -> None:
         self._known = known
@@ -217,8 +220,11 @@ def write(
     *,
     as_formerly: bool = False,
 ) -> Any:
-    """The document, in which `referenced` types are only named. `bare` has only what decides the
-    bytes of a value. Earlier releases kept the properties of a type as they were sent."""
+    """Return an Avro type as a JSON document, in which `referenced` types appear only by name.
+
+    The style `bare` keeps only what determines the encoding of values. `as_formerly` reproduces the
+    text of earlier releases, which kept a type's properties as they were sent.
+    """
     return _Writer(style, set(referenced), budget, as_formerly).type(root, "")
 
 

@@ -1,8 +1,9 @@
-"""The walk over a reader's and a writer's schema, which the rules of all formats share.
+"""Walks a reader's and a writer's schema side by side, for the compatibility rules of any format.
 
-A rule looks at one pair of types. It yields each pair of inner types that it needs a verdict on,
-and returns what breaks. Each pair is judged once, so a schema that names a type in exponentially
-many places costs no more than its text. The stack is a list, so chains of types may be long.
+A rule is a generator that looks at one pair of types. It yields each pair of inner types that it
+needs a verdict on, and returns the incompatibilities (`Break`). Each pair is judged once, so a
+schema that names a type in exponentially many places costs no more than its text. The walk uses an
+explicit stack, so chains of types may be long.
 """
 
 from __future__ import annotations
@@ -22,7 +23,7 @@ class Break(NamedTuple):
 
 @dataclass(frozen=True)
 class Sides:
-    """One direction of a check, with what the two schemas are called in sentences."""
+    """One direction of a compatibility check, with the names that messages give the two schemas."""
 
     reader: str
     writer: str
@@ -35,8 +36,12 @@ Steps = Generator[tuple[T, T], Sequence[Break], list[Break]]
 
 
 def compare(rule: Callable[[T, T], Steps[T]], reader: T, writer: T, budget: Budget) -> list[Break]:
-    """A pair that contains itself is assumed to fit. If it then breaks, whatever was found to fit
-    may rest on that assumption, and the walk is repeated with what is known to be broken."""
+    """Return why the type `reader` cannot read data of the type `writer`, or an empty list.
+
+    A recursive pair of types is assumed to be compatible while it is being checked. If it then
+    proves incompatible, other verdicts may rest on the false assumption, so the walk is repeated
+    with what is known to be incompatible.
+    """
     broken: dict[tuple[T, T], list[Break]] = {}
     while True:
         assumed = _walk(rule, (reader, writer), broken, budget)
@@ -50,6 +55,10 @@ def _walk(
     broken: dict[tuple[T, T], list[Break]],
     budget: Budget,
 ) -> set[tuple[T, T]]:
+    """Judge all pairs of types under `root`, and add the incompatible ones to `broken`.
+
+    Returns the recursive pairs that were assumed to be compatible before their verdict was known.
+    """
     assumed = set()
     is_done = {root: False}
     stack = [(root, rule(*root))]

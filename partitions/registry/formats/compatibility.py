@@ -1,4 +1,4 @@
-"""The seven levels of compatibility, and the sentences about what breaks."""
+"""Checks a schema against earlier versions at one of the seven compatibility levels."""
 
 from __future__ import annotations
 
@@ -40,9 +40,10 @@ def check(
     *,
     lenient: bool = False,
 ) -> list[Incompatibility]:
-    """What breaks with the newest of the `earlier` versions that has a conflict at this level.
+    """Return the incompatibilities of `new` with the newest conflicting version, or an empty list.
 
-    `earlier` starts with the newest version, and is read no further than necessary.
+    `earlier` yields version numbers and schemas, newest first, and is read no further than
+    necessary.
     """
     if level not in LEVELS:
         raise ValueError(f"{level} is not a level of compatibility.")
@@ -78,6 +79,6 @@ def _breaks(reader: ParsedSchema, writer: ParsedSchema, sides: Sides) -> list[Br
 
 
 def messages(found: Sequence[Incompatibility]) -> list[str]:
-    """The reasons in the shape that Confluent's registry gives them."""
+    """Format incompatibilities as the messages that Confluent's registry gives for them."""
     lines = [f"{{errorType:'{one.kind}', description:'{one.description}'}}" for one in found]
     return [*lines, f"{{oldSchemaVersion: {found[0].version}}}"] if found else []

@@ -1,6 +1,7 @@
-"""Flaws of JSON Schemas that change no verdict, as generators and people write them.
+"""Tolerates the harmless flaws that code generators and people put into JSON Schemas.
 
-The meta-schemas forbid them, and Confluent's registry takes them. The stored text keeps them.
+The meta-schemas forbid these flaws, but they do not affect which values are valid, and Confluent's
+registry accepts them. The stored text keeps them.
 """
 
 from __future__ import annotations
@@ -35,7 +36,10 @@ _ANCHOR: Final = re.compile(r"#[A-Za-z][-\w.]*")
 
 
 def _schemas(root: Any) -> Iterator[dict[str, Any]]:
-    """The root, and all schemas in it. Each may be changed before those in it are visited."""
+    """Yield a JSON Schema and all its subschemas.
+
+    The caller may modify each schema before the schemas inside it are visited.
+    """
     waiting = [root]
     while waiting:
         one = waiting.pop()
@@ -50,8 +54,11 @@ def _schemas(root: Any) -> Iterator[dict[str, Any]]:
 
 
 def fix_ids(document: Any, *, is_modern: bool) -> None:
-    """An `$id` such as "#/properties/a" only says where it is, and must not become the base of
-    the `$ref`s below it. Since 2019-09, "#name" is spelled `$anchor`."""
+    """Remove or rewrite, in place, the `$id`s of a JSON Schema that would misdirect a `$ref`.
+
+    An `$id` such as "#/properties/a" only states its own location, and must not become the base of
+    the `$ref`s below it. Since draft 2019-09 (`is_modern`), "#name" is spelled `$anchor`.
+    """
     for one in _schemas(document):
         for word in ("$id", "id"):
             given = one.get(word, "")
@@ -62,7 +69,11 @@ def fix_ids(document: Any, *, is_modern: bool) -> None:
 
 
 def without_harmless(document: Any) -> Any:
-    """A copy with only what can decide about a value."""
+    """Return a copy of a JSON Schema without annotations, unused definitions and idle keywords.
+
+    Only this copy is validated against the meta-schema, so flaws in the removed parts are
+    tolerated.
+    """
     document = copy.deepcopy(document)
     named = {
         unquote(part).replace("~1", "/").replace("~0", "~")
@@ -84,7 +95,10 @@ def without_harmless(document: Any) -> Any:
 
 
 def _meaningless(one: dict[str, Any]) -> Iterator[str]:
-    """Keywords for other types than the stated ones, and demands for nothing."""
+    """Yield the keywords that have no effect in a schema: empty lists, and those for other types.
+
+    Empty entries of `dependencies` are removed in place.
+    """
     stated = one.get("type", [])
     kinds = ["number" if each == "integer" else each for each in _listed(stated)]
     for kind, words in _OF_TYPE.items():

@@ -1,8 +1,8 @@
-"""A JSON Schema as a graph in which each node makes one kind of demand.
+"""Turns a JSON Schema into a graph in which each node has one kind of constraint.
 
-A schema with several kinds, such as a type and an `enum`, is the `allOf` of them, and a list of
-types is an `anyOf`. This is how Confluent's registry sees schemas, and its verdicts depend on it.
-The drafts' differing keywords become the same ones here, and each `$ref` is followed.
+A schema with several kinds, such as a type and an `enum`, becomes the `allOf` of them, and a list
+of types becomes an `anyOf`. This is how Confluent's registry sees schemas, and its compatibility
+verdicts depend on it. Keywords that differ between drafts are unified, and each `$ref` is resolved.
 """
 
 from __future__ import annotations
@@ -53,7 +53,10 @@ class JsonSchemaNode:
         return self.parts[0] if self.kind == "ref" else self
 
     def get(self, keyword: str, kind: Any) -> Any:
-        """A keyword's value if it has this type. Stored schemas were not checked for that."""
+        """Return a keyword's value if it is an instance of `kind`, and otherwise None.
+
+        Stored schemas are not validated, so a keyword's value may have any type.
+        """
         value = self.source.get(keyword)
         return value if isinstance(value, kind) else None
 
@@ -70,6 +73,7 @@ class Builder:
         root = self._node(document, "#", resolver, enters=False)
         for node, ref, scope in self._refs:  # The list grows meanwhile.
             node.parts.append(self._follow(ref, node.pointer, scope))
+        # Shorten each chain of references to one step, and reject a chain that is a cycle.
         for node, _, _ in self._refs:
             chain = {node: None}
             while (last := next(reversed(chain)).parts[0]).kind == "ref":

@@ -1,9 +1,9 @@
-"""Which changes of a JSON Schema Confluent's registry takes for compatible.
+"""Decides which changes of a JSON Schema are compatible, as Confluent's registry does.
 
-The reader has to accept all that the writer permits. An object is *open* if it permits any further
-property, *closed* if none, and *partially open* if further properties have a schema. The same
-holds for the items after a tuple. Like Confluent's, these rules do not compare `format`, `if`,
-`contains`, `propertyNames` and the schemas of `patternProperties`.
+The reader's schema has to accept all that the writer's permits. An object is *open* if it permits
+any additional property, *closed* if it permits none, and *partially open* if additional properties
+have a schema. The same holds for the items after a tuple. Like Confluent's, these rules do not
+compare `format`, `if`, `contains`, `propertyNames` and the schemas of `patternProperties`.
 """
 
 from __future__ import annotations
@@ -56,6 +56,7 @@ class JsonRules:
             found += yield from self._object(reader, writer)
         elif reader.kind == "array":
             found += yield from self._array(reader, writer)
+        # Under `not`, the sides are swapped: the writer must exclude all that the reader excludes.
         elif reader.kind == "not" and (yield writer.parts[0], reader.parts[0]):
             found.append(self._only("NOT_TYPE_EXTENDED", reader, "excludes some values"))
         return found
@@ -116,7 +117,7 @@ class JsonRules:
         return [*nearest, Break("COMBINED_TYPE_SUBSCHEMAS_CHANGED", reader.pointer, cause)]
 
     def _distinct(self, node: JsonSchemaNode) -> list[JsonSchemaNode]:
-        """The parts, with each repeated one once."""
+        """Return the subschemas of an allOf, anyOf or oneOf without duplicates."""
         parts: dict[Hashable, JsonSchemaNode] = {}
         for part in node.parts:
             self.sides.budget.step()
@@ -125,7 +126,12 @@ class JsonRules:
         return list(parts.values())
 
     def _matched(self, fitting: list[list[int]]) -> int:
-        """The size of a largest matching, by augmenting paths."""
+        """Return how many of the writer's subschemas can each be paired with a different reader's
+        one.
+
+        `fitting[i]` lists the reader's subschemas that accept the writer's subschema `i`. This is a
+        maximum bipartite matching, found with augmenting paths.
+        """
         owners: dict[int, int] = {}
         taken: dict[int, int] = {}
         for start in range(len(fitting)):
@@ -246,7 +252,8 @@ class JsonRules:
     def _added(
         self, ours: JsonSchemaNode, writer: JsonSchemaNode, name: str, what: str
     ) -> Steps[JsonSchemaNode]:
-        """A property or item that only the reader names."""
+        """Check a property or tuple item that the reader's schema declares, but the writer's does
+        not."""
         is_forgiven = self.sides.lenient and what == "PROPERTY"
         if _is_open(writer):
             if ours.kind == "any" or is_forgiven:
@@ -265,7 +272,8 @@ class JsonRules:
     def _removed(
         self, reader: JsonSchemaNode, theirs: JsonSchemaNode, name: str, what: str
     ) -> Steps[JsonSchemaNode]:
-        """A property or item that only the writer names."""
+        """Check a property or tuple item that the writer's schema declares, but the reader's does
+        not."""
         if _is_open(reader) or theirs.kind == "nothing":
             return []
         ours = _covering(reader, name, self.sides.budget)
@@ -351,7 +359,10 @@ def _is_open(node: JsonSchemaNode) -> bool:
 
 
 def _covering(node: JsonSchemaNode, name: str, budget: Budget) -> JsonSchemaNode | None:
-    """The schema that a partially open object or array has for what it does not name."""
+    """Return the schema that an object or array applies to an undeclared property or item.
+
+    Returns None unless a pattern matches `name`, or additional entries have a schema.
+    """
     for pattern, schema in node.patterns.items():
         budget.look()
         if matches(pattern, name):
@@ -361,7 +372,10 @@ def _covering(node: JsonSchemaNode, name: str, budget: Budget) -> JsonSchemaNode
 
 
 def matches(pattern: str, name: str) -> bool:
-    """Raises InvalidSchema for a pattern that is invalid, or beyond the limits."""
+    """Return whether a schema's regular expression matches anywhere in `name`.
+
+    Raises InvalidSchema if the pattern is invalid, too large or too slow.
+    """
     # The library unrolls counted repetitions when it compiles.
     counts = [max(1, int(count[:9])) for count in re.findall(r"\{0*(\d+)", pattern[:2000])]
     if len(pattern) > 2000 or len(pattern) * math.prod(counts) > _PATTERN_SIZE_MAX:

@@ -1,4 +1,4 @@
-"""JSON Schemas of the drafts 4 to 2020-12. Without `$schema`, the draft is 7."""
+"""Implements `ParsedSchema` for JSON Schema, drafts 4 to 2020-12. The default is draft 7."""
 
 from __future__ import annotations
 
@@ -96,13 +96,19 @@ class JsonSchema(ParsedSchema):
 
 
 def _multiple_of(_: Validator, step: Any, value: Any, __: Any) -> Iterator[ValidationError]:
-    """The library divides binary fractions, by which 19.99 is no multiple of 0.01."""
+    """Validate the keyword `multipleOf` with exact fractions.
+
+    The library jsonschema divides floats, and so finds that 19.99 is not a multiple of 0.01.
+    """
     if type(value) in (int, float) and Fraction(str(value)) % Fraction(str(step)):
         yield ValidationError(f"{value!r} is not a multiple of {step}")
 
 
 def _pattern(_: Validator, pattern: Any, value: Any, __: Any) -> Iterator[ValidationError]:
-    """The library's `re` lacks Unicode's classes and the named groups of ECMAScript."""
+    """Validate the keyword `pattern`, falling back on the package `regex` where `re` fails.
+
+    Python's `re` lacks Unicode classes and ECMAScript's named groups.
+    """
     try:
         fits = not isinstance(value, str) or bool(re.search(pattern, value))
     except re.error:
@@ -146,7 +152,10 @@ def _registry(
         named[key] = _resource(document, draft)
 
     def retrieve(uri: str) -> Resource[Any]:
-        """A reference's name is what a $ref says, which may be relative to any `$id`."""
+        """Find the referenced schema whose name ends `uri`, trying the longest names first.
+
+        A reference is named as the `$ref` is written, which may be relative to any `$id`.
+        """
         for name in sorted(named, key=len, reverse=True):
             if f"/{uri}".endswith("/" + name.lstrip("./")):
                 return named[name]
@@ -162,7 +171,10 @@ def _registry(
 
 @cache
 def _meta_schemas() -> Registry[Any]:
-    """The drafts without `$schema`, at which the library would go back to its own validator."""
+    """Return the meta-schemas of all drafts, with their `$schema` keyword removed.
+
+    At that keyword, jsonschema would switch from our extended validator back to its own.
+    """
     known = jsonschema_specifications.REGISTRY
     resources = []
     for uri in known:

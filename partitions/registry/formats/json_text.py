@@ -1,4 +1,4 @@
-"""JSON as Avro schemas and JSON Schemas are written in it."""
+"""Parses and serializes the JSON of schemas and values, with limits and readable errors."""
 
 from __future__ import annotations
 
@@ -19,14 +19,14 @@ _quoted: Final = json.JSONEncoder(ensure_ascii=False).encode
 
 
 def without_comments(text: str) -> str:
-    """Blanks comments in the style of C. Everything else keeps its line and column."""
+    """Replace C-style comments with spaces, so that all other text keeps its line and column."""
     return _STRING_OR_COMMENT.sub(
         lambda found: re.sub(r"[^\n]", " ", found[1]) if found[1] else found[0], text
     )
 
 
 class _Long(float):
-    """A number with more digits than a float has."""
+    """A JSON number with more digits than a float holds. `text` keeps the original digits."""
 
     text: str
 
@@ -67,7 +67,7 @@ def load(text: str) -> Any:
 
 
 def load_value(text: bytes, parse_float: Callable[[str], object] = float) -> Any:
-    """The JSON of a key or a value."""
+    """Parse a record's key or value as JSON, or raise InvalidData."""
     try:
         return json.loads(text.decode(), parse_float=parse_float, parse_constant=finite)
     except json.JSONDecodeError as error:
@@ -83,7 +83,7 @@ def compact(document: object, *, sort_keys: bool = False) -> str:
 
 
 def exact(document: object, *, sort_keys: bool = False) -> str:
-    """As `compact`, but the numbers of a loaded document keep all their digits."""
+    """Serialize a document from `load` as compact JSON in which numbers keep all their digits."""
     if isinstance(document, dict):
         keys = sorted(document) if sort_keys else document
         pairs = (f"{_quoted(key)}:{exact(document[key], sort_keys=sort_keys)}" for key in keys)

@@ -1,4 +1,4 @@
-"""The limits of schemas, and the budget that ends slow work on them."""
+"""Limits the size of schemas, and the CPU time that may be spent on one."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ _children: Final = _Children()
 
 
 def count_child(seconds: float) -> None:
-    """Charges the processor time of a child process to the budgets of this thread."""
+    """Charge the CPU time of a child process, such as protoc, to this thread's budgets."""
     _children.seconds += seconds
 
 
@@ -34,7 +34,10 @@ def _used_seconds() -> float:
 
 
 class Budget:
-    """Processor time for one piece of work. A busy machine does not make it run out sooner."""
+    """A limit on the CPU time of one piece of work; `step` and `look` raise OverLimit beyond it.
+
+    It counts CPU time rather than wall time, so a busy machine does not make it run out sooner.
+    """
 
     def __init__(self, work: str) -> None:
         self._work = work

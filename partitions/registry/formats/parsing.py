@@ -1,4 +1,4 @@
-"""From a text to a `ParsedSchema`: the limits of size, the choice of the format, and a cache."""
+"""Parses a schema's text in any format, enforces the size limits, and caches the result."""
 
 from __future__ import annotations
 
@@ -57,7 +57,7 @@ _cache: Final = _Cache()
 
 
 def require(*schema_types: str) -> None:
-    """Raises `MissingLibrary` unless these formats, or all, can be used."""
+    """Raise MissingLibrary unless the packages for these formats (by default all) are installed."""
     missing = [
         package
         for schema_type in schema_types or TYPES
@@ -86,10 +86,11 @@ def parse(
     *,
     stored: bool = False,
 ) -> ParsedSchema:
-    """`references` has the texts of all direct and indirect references, each after its own.
+    """Parse a schema of the type AVRO, PROTOBUF or JSON, or raise InvalidSchema.
 
-    A `stored` schema was accepted by some registry, and is spared the checks that only new ones
-    must pass, such as that of Avro's defaults.
+    `references` maps the names of all direct and indirect references to their texts, each after
+    those that it depends on. A `stored` schema was already accepted by some registry, and skips the
+    checks that only new schemas must pass, such as that of Avro's defaults.
     """
     references = references or {}
     if schema_type not in TYPES:
@@ -104,7 +105,9 @@ def parse(
     except RecursionError:
         raise limits.too_deep() from None
     _cache.put(key, schema)
-    # Under its canonical text, a schema with a former spelling would pass that on to other texts.
+    # Also cache the schema under its canonical text, which is what the registry stores and parses
+    # next. Skip that if earlier releases stored this input differently: other inputs with the same
+    # canonical text would inherit those former texts.
     is_plain = not any(schema.former_texts(normalized=each) for each in (False, True))
     if is_plain and (schema.canonical != text or not stored):
         _cache.put((schema_type, schema.canonical, key[2], True), schema)

@@ -1,4 +1,4 @@
-"""Protobuf schemas, which arrive as .proto text or as a FileDescriptorProto in base64."""
+"""Implements `ParsedSchema` for Protobuf, given as .proto text or as a descriptor in base64."""
 
 from __future__ import annotations
 
@@ -56,7 +56,7 @@ _COMPILED_BYTES_MAX: Final = 8 << 20
 
 
 class _Compiled:
-    """Descriptors of texts that were compiled before, so that shared references are so once."""
+    """An LRU cache of protoc's output, so that a file that many schemas import is compiled once."""
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
@@ -87,7 +87,7 @@ _compiled: Final = _Compiled()
 
 
 class _Loader:
-    """Finds imports among the references and the well-known files, and nowhere else."""
+    """Compiles a .proto file with its imports, which must be references or well-known files."""
 
     def __init__(self, references: Mapping[str, str], budget: limits.Budget) -> None:
         self._references = references
@@ -165,12 +165,15 @@ class _Loader:
 
 
 def is_built_in(name: str) -> bool:
-    """Can this file be imported without a reference?"""
+    """Return whether a schema may import this .proto file without declaring a reference."""
     return name in _GOOGLE or name in _CONFLUENT or name in protoc.FEATURES
 
 
 def _defines_options(file: FileDescriptorProto) -> bool:
-    """Is it descriptor.proto itself? Serializers register it like any other import."""
+    """Return whether the file is Google's descriptor.proto.
+
+    Serializers register that file like any other import.
+    """
     return file.package == "google.protobuf" and any(
         one.name == "FileOptions" for one in file.message_type
     )
@@ -202,7 +205,8 @@ class ProtobufSchema(ParsedSchema):
 
     @cached_property
     def _indexes(self) -> dict[str, tuple[int, ...]]:
-        """Each message's full name, with the path of indexes by which records name it."""
+        """Map each message's full name to the indexes that identify it in Confluent's wire
+        format."""
         found = {}
 
         def add(scope: str, path: tuple[int, ...], messages: Sequence[DescriptorProto]) -> None:
@@ -236,10 +240,13 @@ class ProtobufSchema(ParsedSchema):
         return self._read(name, payload[position:])
 
     def message_at(self, payload: bytes) -> tuple[str, int]:
-        """The name of the payload's message, and the position of its first field.
+        """Return the name of the Protobuf message in `payload`, and the position of its first
+        field.
 
-        KafkaJS writes no indexes. Then the payload starts with a field, which read as indexes
-        names no message, and the schema has to have only one that it can be."""
+        A payload normally starts with message indexes, but KafkaJS writes none. If the first bytes
+        name no message as indexes, they are taken for a field, provided that the schema has only
+        one top-level message.
+        """
         try:
             name, position = self._indexed(payload)
         except InvalidData:

@@ -1,7 +1,7 @@
-"""Which changes of a Protobuf schema Confluent's registry takes for compatible.
+"""Decides which changes of a Protobuf schema are compatible, as Confluent's registry does.
 
-Fields are matched by number, and messages by their name within the package. Names of fields and
-all changes of enums are free, since neither is on the wire.
+Fields are matched by number, and messages by their name within the package. Renaming a field or
+changing an enum is always allowed, since neither changes the wire format.
 """
 
 from __future__ import annotations
@@ -35,7 +35,8 @@ _FAMILIES: Final = {
 
 @dataclass(eq=False)
 class ProtobufMessage:
-    """A message, or a file as the message without a name that contains the others."""
+    """A Protobuf message for the compatibility check. A file is an unnamed message around the
+    rest."""
 
     name: str  # It is without the package.
     proto: DescriptorProto
@@ -49,7 +50,8 @@ class ProtobufMessage:
         return None
 
     def label(self, member: Field) -> str:
-        """The label as it is written, which may be none."""
+        """Return a field's label as the .proto file has it, such as `repeated`, or "" without
+        one."""
         is_written = self.file.syntax in ("", "proto2") and not self.oneof(member)
         if is_written or member.proto3_optional or member.label != Field.LABEL_OPTIONAL:
             return Field.Label.Name(member.label).removeprefix("LABEL_").lower()
@@ -150,7 +152,7 @@ class ProtobufRules:
                 yield Break("REQUIRED_FIELD_REMOVED", writer.location(one), cause)
 
     def _oneofs(self, reader: ProtobufMessage, writer: ProtobufMessage) -> Iterator[Break]:
-        """Fields that a writer can set together must not exclude each other for the reader."""
+        """Report fields that the writer can set together, but that the reader has in one oneof."""
         origins = {one.number: writer.oneof(one) or one.number for one in writer.proto.field}
         members: dict[str, list[Field]] = {}
         for one in reader.proto.field:

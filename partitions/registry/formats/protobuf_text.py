@@ -1,8 +1,8 @@
 """Writes a file's descriptor as .proto text, in the layout of Confluent's registry.
 
 Names of types are fully qualified, so a schema has one text, whether it arrived as text or as a
-descriptor. Messages keep their order in every case, since records name them by their index. For
-the same reason a map's entry is spelt out if a descriptor has it before another message.
+descriptor. Messages always keep their order, since records identify them by their index. For the
+same reason, a map's entry message is written out if the descriptor has it before another message.
 """
 
 from __future__ import annotations
@@ -67,7 +67,10 @@ def _range(first: int, last: int, maximum: int) -> str:
 
 
 class _Inner(NamedTuple):
-    """The messages of a scope, and those among them that a map or a group stands for."""
+    """The Protobuf messages declared directly in one file or message, by their full names.
+
+    Those in `implied` are not printed as messages, because a map or group field generates them.
+    """
 
     messages: dict[str, DescriptorProto]
     implied: set[str]
@@ -279,7 +282,7 @@ class Printer:
 
 
 def _key_has_features(field: Field, inner: _Inner) -> bool:
-    """Is it a map whose features were copied to its key, as protoc does?"""
+    """Return whether the field is a map whose `features` option protoc has copied to its key."""
     entry = inner.messages.get(field.type_name)
     if entry is None or not entry.options.map_entry or not entry.field:
         return False

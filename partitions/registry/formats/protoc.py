@@ -1,9 +1,9 @@
 """Compiles the text of one .proto file with protoc, which grpcio-tools contains.
 
-protoc runs in a child process, where the system limits its time and memory, and where a crash
-harms nobody. It never sees a name that a user chose for an import, because it would look for
-that in its own include folders: each import is replaced with a number, under which the compiled
-dependency is handed to it.
+protoc runs in a child process, where the system limits its time and memory, and where a crash does
+no harm. It never sees a name that a user chose for an import, because it would search its own
+include folders for that name. Each import is replaced with a numbered alias, under which protoc
+gets the compiled dependency.
 """
 
 from __future__ import annotations
@@ -35,7 +35,8 @@ from partitions.registry.formats.protobuf_text import json_name
 META: Final = "confluent/meta.proto"
 DESCRIPTOR: Final = "google/protobuf/descriptor.proto"
 FEATURES: Final = [f"google/protobuf/{name}_features.proto" for name in ("cpp", "go", "java")]
-"""Files of editions import these for their languages. Protobuf's library does not contain them."""
+"""Schemas that use Protobuf editions import these files for language-specific features. The Python
+library does not contain them."""
 _INPUT: Final = "schema.proto"
 _IMPORT: Final = re.compile(
     rf"{STRING}|\bimport\s*+(?P<how>(?:public|weak|option)\s*+)?(?P<name>(?:(?:{STRING})\s*+)++)"
@@ -87,7 +88,8 @@ sys.exit(status)
 
 
 class ProtoSource:
-    """The text of a .proto file, and the names that it imports."""
+    """The text of a .proto file, prepared for protoc, with the names of the files that it
+    imports."""
 
     def __init__(self, text: str) -> None:
         if "\0" in text:
@@ -116,7 +118,10 @@ class ProtoSource:
     def compile(
         self, files: Mapping[str, FileDescriptorProto], budget: limits.Budget
     ) -> FileDescriptorProto:
-        """`files` has all that it imports, directly or not."""
+        """Run protoc on this .proto text, and return its descriptor, or raise InvalidSchema.
+
+        `files` must hold the descriptors of all direct and indirect imports.
+        """
         aliases = {name: f"quorate-import-{index}.proto" for index, name in enumerate(files)}
         names = {alias: name for name, alias in aliases.items()}
         dependencies = FileDescriptorSet(file=map(for_libraries, files.values()))
@@ -158,7 +163,10 @@ class ProtoSource:
 
 
 def bundled_text(name: str) -> str | None:
-    """The text of one of `FEATURES`. Older releases of grpcio-tools lack some."""
+    """Return the copy of a file in `FEATURES` that grpcio-tools ships, or None for other names.
+
+    Older releases of grpcio-tools lack some of the files, which gives None too.
+    """
     file = _tools_folder() / "_proto" / name
     return file.read_text("utf-8") if name in FEATURES and file.is_file() else None
 
@@ -170,8 +178,11 @@ def _tools_folder() -> Path:
 
 
 def for_libraries(file: FileDescriptorProto) -> FileDescriptorProto:
-    """Without what Protobuf's libraries refuse in proto3: defaults, which change no value, and
-    fields with the same name in JSON."""
+    """Return a descriptor without the two things that Protobuf's libraries reject in proto3.
+
+    Field defaults are dropped, which changes no value, and clashing JSON names of fields are
+    replaced. `file` is not modified.
+    """
     if file.syntax != "proto3":
         return file
     copy = FileDescriptorProto()
@@ -186,7 +197,7 @@ def for_libraries(file: FileDescriptorProto) -> FileDescriptorProto:
 
 
 def _json_namesakes(file: FileDescriptorProto) -> Iterator[FieldDescriptorProto]:
-    """The fields that by default share their name in JSON with another one of their message."""
+    """Yield the proto3 fields whose default JSON name clashes with another in the same message."""
     for message in _all_messages(file.message_type if file.syntax == "proto3" else ()):
         counts = Counter(json_name(field.name) for field in message.field)
         yield from [field for field in message.field if counts[json_name(field.name)] > 1]
@@ -201,8 +212,10 @@ def _rename_namesakes(dependency: FileDescriptorProto) -> None:
 def _run_leniently(
     text: str, dependencies: FileDescriptorSet, names: Mapping[str, str], budget: limits.Budget
 ) -> FileDescriptorProto:
-    """A text that protoc accepts keeps its meaning. Only a refused one is read as Confluent's
-    registry reads it."""
+    """Run protoc, and if it rejects the text, retry with the leniencies of Confluent's registry.
+
+    The strict run comes first, so that a text that protoc accepts keeps its meaning.
+    """
     try:
         return _run(text, dependencies, names, budget)
     except InvalidSchema:
@@ -254,7 +267,10 @@ def _restore_default(field: FieldDescriptorProto) -> None:
 
 
 def _restore_features_of_maps(message: DescriptorProto) -> None:
-    """Where a map's entry is spelt out, only its key and value have the features of the map."""
+    """Copy `features` from a map's key to the map's field, if the field has none.
+
+    Where a schema writes out a map's entry message, only the key and value carry the features.
+    """
     keys = {x.name: x.field[0] for x in message.nested_type if x.options.map_entry and x.field}
     for field in message.field:
         key = keys.get(field.type_name.rpartition(".")[2])

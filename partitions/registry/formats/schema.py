@@ -1,4 +1,4 @@
-"""What a parsed schema of any format offers."""
+"""Defines the interface that parsed Avro, Protobuf and JSON schemas have in common."""
 
 from __future__ import annotations
 
@@ -15,39 +15,49 @@ class DecodedValue(NamedTuple):
 
 
 class ParsedSchema(ABC):
-    """A schema with its references. It does not change, so threads may share it."""
+    """A parsed schema together with its references. It is immutable, so threads may share it."""
 
     schema_type: ClassVar[str]
     canonical: str
-    """The text that a registry stores: spacing, comments and some spellings make no difference."""
+    """The registry stores this text. It is the same for inputs that differ only in whitespace,
+    comments or some equivalent spellings."""
     normalized: str
-    """The text for `normalize=true`: neither does an order that has no meaning."""
+    """The registry stores this text with `normalize=true`. Unlike the canonical text, it is also
+    the same for inputs that differ in an order that has no meaning."""
 
     def formatted(self, name: str | None) -> str:
-        """The text for the parameter `format`. As in Confluent's, unknown names are ignored."""
+        """Return the schema's text in the output format that the REST parameter `format` names.
+
+        As in Confluent's registry, an unknown format gives the canonical text.
+        """
         return self.canonical
 
     def former_texts(self, *, normalized: bool) -> list[str]:
-        """What earlier releases have stored for it, if that is another text."""
+        """Return the texts that earlier releases stored for this schema, where they differ from
+        today's."""
         return []
 
     def sorted_text(self) -> str:
-        """The canonical text with the keys of all JSON objects sorted."""
+        """Return the canonical text with the keys of all JSON objects sorted."""
         return self.canonical
 
     @abstractmethod
     def breaks(self, writer: Self, sides: Sides) -> list[Break]:
-        """Why a reader with this schema cannot read all that `writer` permits."""
+        """Return the reasons why this schema cannot read all data written with the schema
+        `writer`."""
 
     def decode(self, payload: bytes) -> DecodedValue:
-        """Reads what follows the schema's id in a key or value."""
+        """Decode the bytes that follow the schema id in a key or value, or raise InvalidData."""
         try:
             return self._decode(payload)
         except RecursionError:
             raise InvalidData("It is nested too deeply.") from None
 
     def encode(self, text: bytes, message: str | None = None) -> bytes:
-        """What follows the schema's id, from JSON. `message` chooses among Protobuf's messages."""
+        """Encode JSON `text` as the bytes that follow the schema id, or raise InvalidData.
+
+        For Protobuf, `message` names the message to use; the default is the first.
+        """
         try:
             return self._encode(text, message)
         except RecursionError:
@@ -58,7 +68,8 @@ class ParsedSchema(ABC):
             raise InvalidData(str(error)) from None
 
     def message_names(self) -> list[str]:
-        """The messages that `encode` can choose among."""
+        """Return the names of the Protobuf messages that `encode` accepts; other formats have
+        none."""
         return []
 
     @abstractmethod

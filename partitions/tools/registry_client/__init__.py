@@ -1,6 +1,7 @@
-"""The commands and the console as clients of a schema registry, ours or any with Confluent's API.
+"""Lets the commands and the console use a schema registry: ours, or any with Confluent's API.
 
-`connecting` turns settings into an address, TLS and credentials, `client` makes the requests, and
+`connecting` turns settings into an address, TLS and credentials, and `client` makes the requests.
 `serdes` turns keys and values into JSON and back, in the framing of Confluent's serializers.
-`files` reads users' schemas. Only `serdes` needs the formats' libraries.
+`files` reads a user's schema file, and `proto_tree` a folder of .proto files. Only `serdes` and
+`proto_tree` need the formats' libraries.
 """

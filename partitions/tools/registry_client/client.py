@@ -1,4 +1,4 @@
-"""The requests of Confluent's REST API that the commands and the console make."""
+"""Sends the requests of Confluent's REST API that the commands and the console need."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ _MESSAGE_CHARACTERS_MAX: Final = 2000
 
 
 class SchemaImport(Struct, frozen=True):
-    """What a schema imports, under the name that it uses for it."""
+    """A schema's reference to a version of another subject, which it imports under `name`."""
 
     name: str
     subject: str
@@ -56,7 +56,10 @@ class SchemaImport(Struct, frozen=True):
 
 
 class SchemaEntry(Struct, rename="camel"):
-    """A schema. Responses by id lack the id, and may lack subject and version."""
+    """A schema as the registry's REST API sends and accepts it.
+
+    A response to a lookup by id lacks the id, and may lack the subject and version.
+    """
 
     schema: str
     schema_type: str | None = None
@@ -67,12 +70,12 @@ class SchemaEntry(Struct, rename="camel"):
 
     @property
     def type(self) -> str:
-        """AVRO, PROTOBUF or JSON."""
+        """Return the schema's format: AVRO, PROTOBUF or JSON."""
         return self.schema_type or "AVRO"
 
 
 class RegistryRefused(Failed):
-    """The registry has responded with an error."""
+    """The schema registry has responded with an error, with this HTTP `status` and error `code`."""
 
     def __init__(self, message: str, status: int, code: int) -> None:
         super().__init__(message)
@@ -80,15 +83,15 @@ class RegistryRefused(Failed):
 
 
 class _Unauthorized(RegistryRefused, AuthenticationFailed):
-    """The status is 401."""
+    """The registry requires credentials, or rejects those that were sent (HTTP 401)."""
 
 
 class _Forbidden(RegistryRefused, Denied):
-    """The status is 403."""
+    """The registry denies the user permission for the request (HTTP 403)."""
 
 
 class _Missing(RegistryRefused, NotFound):
-    """The status is 404."""
+    """The registry does not have the requested subject, version, schema or path (HTTP 404)."""
 
 
 _REFUSALS: Final[dict[int, type[RegistryRefused]]] = {
@@ -109,14 +112,14 @@ class _Registered(Struct):
 
 
 class Verdict(Struct):
-    """The result of a check of compatibility."""
+    """The registry's response to a compatibility check, with the reasons if the check fails."""
 
     is_compatible: bool
     messages: list[str] | None = None
 
 
 def reasons_in(messages: Sequence[str]) -> list[str]:
-    """The sentences in the messages of a verdict, without Confluent's braces around them."""
+    """Extract the readable reasons from a compatibility check's messages in Confluent's format."""
     return [
         found[1] if (found := _DESCRIPTION.fullmatch(each[:5000])) else each
         for each in messages
@@ -125,14 +128,18 @@ def reasons_in(messages: Sequence[str]) -> list[str]:
 
 
 def path_of(*parts: object, **query: str | int | bool | None) -> str:
-    """Parts may have any characters. Parameters that are None, empty or False are left out."""
+    """Build a URL's path from `parts`, escaping each, and add the query parameters that are
+    truthy."""
     given = {name: "true" if value is True else value for name, value in query.items() if value}
     path = "".join(f"/{quote(str(part), safe='')}" for part in parts)
     return f"{path}?{urlencode(given)}" if given else path
 
 
 class RegistryClient:
-    """Its methods block for at most the time limit of each request, and raise Failed."""
+    """A blocking client of a schema registry's REST API.
+
+    Each request waits at most for the configured timeout, and failures raise Failed.
+    """
 
     def __init__(self, registry: RegistryAccess) -> None:
         self.registry = registry
@@ -140,14 +147,17 @@ class RegistryClient:
         self._authorization = registry.authorization
 
     def subjects(self, prefix: str = "", *, deleted: bool = False) -> list[str]:
-        """Sorted. `deleted`: also those that are softly deleted."""
+        """Return the sorted subjects that start with `prefix`; with `deleted`, soft-deleted too."""
         found = self.ask(list[str], path_of("subjects", subjectPrefix=prefix, deleted=deleted))
         return sorted(
             name for name in found if name.startswith(prefix) or _is_in_context(name, prefix)
         )
 
     def latest_versions(self, prefix: str = "") -> Iterator[SchemaEntry]:
-        """Those of all subjects, in few requests. Some registries cannot, and give none."""
+        """Yield the latest version of each subject that starts with `prefix`, in few requests.
+
+        Nothing is yielded if the registry does not support that listing.
+        """
         seen: set[str | None] = set()
         while True:
             query: dict[str, Any] = {"subjectPrefix": prefix, "offset": len(seen), "limit": _PAGE}
@@ -162,30 +172,34 @@ class RegistryClient:
                 return
 
     def versions(self, subject: str, *, deleted: bool = False) -> list[int]:
-        """Their numbers."""
+        """Return a subject's version numbers; with `deleted`, also those of soft-deleted
+        versions."""
         return self.ask(list[int], path_of("subjects", subject, "versions", deleted=deleted))
 
     def version(
         self, subject: str, version: int | None = None, *, deleted: bool = False
     ) -> SchemaEntry:
-        """None is the latest."""
+        """Fetch one version of a subject, or the latest if `version` is None."""
         path = path_of("subjects", subject, "versions", version or "latest", deleted=deleted)
         return self.ask(SchemaEntry, path)
 
     def by_id(self, number: int, subject: str | None = None) -> SchemaEntry:
-        """`subject` is where it probably is, which helps a registry to check the permission for
-        it."""
+        """Fetch the schema with this id.
+
+        `subject` is where the schema probably is, which helps a registry to check the user's
+        permission.
+        """
         entry = self.ask(SchemaEntry, path_of("schemas", "ids", number, subject=subject))
         return msgspec.structs.replace(entry, id=number)
 
     def by_guid(self, guid: str) -> SchemaEntry:
-        """For records that name their schema so."""
+        """Fetch a schema by its GUID, which newer serializers put into a record's header."""
         return self.ask(SchemaEntry, path_of("schemas", "guids", guid))
 
     def register(
         self, subject: str, new: SchemaEntry, *, normalize: bool
     ) -> tuple[int, int | None]:
-        """The id and the version, which are those of an equal schema if the subject has one."""
+        """Register a schema, and return its id and version: the existing ones if it is a repeat."""
         path = path_of("subjects", subject, "versions", normalize=normalize)
         done = self.ask(_Registered, path, "POST", _body(new))
         if done.version is None:  # Older registries only tell the id.
@@ -193,7 +207,7 @@ class RegistryClient:
         return done.id, done.version
 
     def look_up(self, subject: str, new: SchemaEntry, *, normalize: bool) -> SchemaEntry:
-        """The subject's version that has this schema."""
+        """Return the subject's version that has the schema `new`, or raise NotFound."""
         return self.ask(
             SchemaEntry, path_of("subjects", subject, normalize=normalize), "POST", _body(new)
         )
@@ -201,7 +215,10 @@ class RegistryClient:
     def check(
         self, subject: str, new: SchemaEntry, version: int | None, *, normalize: bool
     ) -> Verdict:
-        """Against one version, or against those that the subject's level asks for."""
+        """Check whether `new` is compatible with one `version` of a subject.
+
+        With None, it is checked against the versions that the subject's compatibility level covers.
+        """
 
         def against(*more: object) -> Verdict:
             parts = ("compatibility", "subjects", subject, "versions", *more)
@@ -216,7 +233,7 @@ class RegistryClient:
             return against("latest")  # Older registries want a version.
 
     def level(self, subject: str | None) -> str:
-        """The level of compatibility that counts for a subject, or for all."""
+        """Return a subject's effective compatibility level, or the global one for None."""
         path = path_of("config", subject, defaultToGlobal=True) if subject else "/config"
         try:
             return str(self.ask(dict[str, Any], path).get("compatibilityLevel"))
@@ -226,19 +243,24 @@ class RegistryClient:
             raise
 
     def own_level(self, subject: str) -> str | None:
-        """The level that is set for this very subject."""
+        """Return the compatibility level that is set on the subject itself, or None if it has
+        none."""
         try:
             return self.ask(dict[str, Any], path_of("config", subject)).get("compatibilityLevel")
         except NotFound:
             return None
 
     def set_level(self, subject: str | None, level: str) -> None:
-        """For a subject, or for all."""
+        """Set the compatibility level of a subject, or the global one if `subject` is None."""
         path = path_of("config", subject) if subject else "/config"
         self.ask(object, path, "PUT", {"compatibility": level})
 
     def delete(self, subject: str, version: int | None, *, permanent: bool) -> list[int]:
-        """The numbers of the versions. A permanent deletion has to follow a soft one."""
+        """Delete one version, or with None the whole subject, and return the deleted version
+        numbers.
+
+        A `permanent` deletion has to follow a soft one.
+        """
         parts = ("subjects", subject, *(("versions", version) if version else ()))
         path = path_of(*parts, permanent=permanent)
         return [self.ask(int, path, "DELETE")] if version else self.ask(list[int], path, "DELETE")
@@ -246,7 +268,10 @@ class RegistryClient:
     def ask(
         self, kind: type[T], path: str, method: str = "GET", body: Mapping[str, Any] | None = None
     ) -> T:
-        """The response as this type."""
+        """Send a request, and decode its JSON response as `kind`. Raises Failed on any error.
+
+        After a 401, the request is repeated once if there are Kafka credentials to try.
+        """
         data = None if body is None else msgspec.json.encode(body)
         response = self._send(method, path, data)
         if response.status == HTTPStatus.UNAUTHORIZED and self._take_kafka_credentials():
@@ -275,7 +300,10 @@ class RegistryClient:
         )
 
     def _take_kafka_credentials(self) -> bool:
-        """Whether there are credentials that have not been tried, such as a newer token."""
+        """Switch to the user's Kafka credentials, and return whether they are yet to be tried.
+
+        A renewed token counts as untried.
+        """
         if self.registry.authorization:
             return False
         try:
@@ -296,7 +324,10 @@ class RegistryClient:
         return found != tried
 
     def _send(self, method: str, path: str, body: bytes | None) -> admin_port.AdminPortResponse:
-        """A request goes to the next instance if it was not sent, or if it only reads."""
+        """Send a request, failing over to the registry's other instances.
+
+        Only a GET is repeated once it has been sent, because a write may already have taken effect.
+        """
         headers = {"Accept": f"{MEDIA_TYPE}, application/json"}
         headers |= {"Content-Type": MEDIA_TYPE} if body is not None else {}
         headers |= {"Authorization": self._authorization} if self._authorization else {}
@@ -343,7 +374,10 @@ class RegistryClient:
 
 
 def _is_in_context(subject: str, prefix: str) -> bool:
-    """Below /contexts/NAME, a registry answers with the context that the prefix lacks."""
+    """Return whether a subject's name starts with `prefix` when its context is ignored.
+
+    Below /contexts/NAME, a registry returns subjects with a context that the prefix lacks.
+    """
     return names.split(subject)[1].startswith(prefix.removeprefix(names.ANY))
 
 

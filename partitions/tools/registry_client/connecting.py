@@ -1,4 +1,4 @@
-"""Which registry a command asks, with which TLS and credentials."""
+"""Works out from the settings which schema registry a command uses, with TLS and credentials."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ _INHERITED: Final = (
 
 
 class RegistryServer(NamedTuple):
-    """One instance of a registry."""
+    """The parsed URL of one instance of a schema registry."""
 
     address: Address
     is_tls: bool
@@ -43,7 +43,7 @@ class RegistryServer(NamedTuple):
 
     @property
     def is_private(self) -> bool:
-        """Whether nobody on the network can read a password that is sent to it."""
+        """Return whether a password is safe from eavesdropping: the server has TLS or is local."""
         try:
             return self.is_tls or ip_address(self.address.host).is_loopback
         except ValueError:
@@ -52,25 +52,31 @@ class RegistryServer(NamedTuple):
 
 @dataclass(frozen=True)
 class RegistryAccess:
-    """All that is needed to ask a registry."""
+    """The addresses, timeout, TLS context and credentials for requests to a schema registry."""
 
     servers: tuple[RegistryServer, ...]
     origin: str
     timeout_s: float
     tls: ssl.SSLContext | None = None
     authorization: str | None = field(default=None, repr=False)
-    """The header of the registry's own credentials, which each request has."""
+    """This is the Authorization header for the registry's own credentials, sent with every
+    request."""
     kafka_authenticator: Callable[[], Authenticator | None] = lambda: None
-    """They are only sent to a registry that asks for authentication."""
+    """This returns the user's Kafka credentials, which are only sent after the registry responds
+    with 401."""
     inherits: bool = False
-    """The settings say that the Kafka credentials are meant, so they are also sent without TLS."""
+    """True if the settings say SASL_INHERIT, so the Kafka credentials may be sent even without
+    TLS."""
 
     def __str__(self) -> str:
         return ",".join(map(str, self.servers)) + (f" ({self.origin})" if self.origin else "")
 
 
 def registry_of(target: Target) -> RegistryAccess:
-    """Nothing is connected yet. Raises Invalid if none is named, or a setting is wrong."""
+    """Return how to reach the schema registry of the cluster `target`, without connecting yet.
+
+    Raises Invalid if no registry is known, or a setting is wrong.
+    """
     servers, origin = _agreed(target.registry)
     own, kafka = dict(target.registry.settings), dict(target.client_settings)
     source = own.get(SOURCE, "").upper()
@@ -96,7 +102,8 @@ def registry_of(target: Target) -> RegistryAccess:
 
 
 def authorization_of(authenticator: Authenticator | None) -> str | None:
-    """The header for Kafka credentials, if HTTP has one for them."""
+    """Return the HTTP Authorization header for Kafka credentials, or None if HTTP has no
+    equivalent."""
     if isinstance(authenticator, Password):
         return _basic(f"{authenticator.user}:{authenticator.password}")
     return f"Bearer {authenticator.token()}" if isinstance(authenticator, Bearer) else None
@@ -118,7 +125,10 @@ def _authorization(own: Mapping[str, str], servers: tuple[RegistryServer, ...]) 
 
 
 def _tls(own: Mapping[str, str], kafka: Mapping[str, str], timeout_s: float) -> ssl.SSLContext:
-    """Without settings of its own, the cluster's authority is trusted beside the system's."""
+    """Return the TLS context for the registry.
+
+    Without TLS settings of its own, it uses the Kafka client's, and also trusts the system's CAs.
+    """
     from partitions.tools.client_settings.security import parse
 
     given = {
@@ -165,7 +175,7 @@ def _compared(server: RegistryServer) -> str:
 
 
 def _server(url: str, origin: str) -> RegistryServer:
-    """A host without a scheme has HTTP and the port 8081."""
+    """Parse a registry's URL. A host without a scheme defaults to HTTP on port 8081."""
     has_scheme = "://" in url
     try:
         parts = urlsplit(url if has_scheme else f"http://{url}")

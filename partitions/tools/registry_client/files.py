@@ -1,4 +1,4 @@
-"""Reads a user's schema, and tells its format."""
+"""Reads a user's schema file, and detects whether it is Avro, Protobuf or JSON Schema."""
 
 from __future__ import annotations
 
@@ -12,7 +12,8 @@ from partitions.registry.formats.json_text import without_comments
 from partitions.registry.formats.limits import SCHEMA_BYTES_MAX
 
 SCHEMAS: Final = files.FileKind("a schema", 4 * SCHEMA_BYTES_MAX)
-"""UTF-32 takes four bytes for a character."""
+"""A schema file may be four times as large as a schema, because UTF-32 takes four bytes for a
+character."""
 _EXTENSIONS: Final = {".avsc": "AVRO", ".proto": "PROTOBUF"}
 _PROTO: Final = re.compile(r"\s*(syntax|edition|package|import|option|message|enum)\b")
 _ONLY_AVRO: Final = ("record", "enum", "fixed", "map", "int", "long", "float", "double", "bytes")
@@ -21,8 +22,11 @@ _KEYWORDS: Final = {"$schema", "$id", "$ref", "properties", "oneOf", "anyOf", "a
 
 
 def read_schema(path: Path, given_type: str | None, type_option: str = "--type") -> tuple[str, str]:
-    """Return the type and the text. Raises InvalidFile, which asks for `type_option` if the type is
-    not clear."""
+    """Read a schema file, and return the schema's type (AVRO, PROTOBUF or JSON) and its text.
+
+    Raises InvalidFile. If the type cannot be detected, the message asks for the option
+    `type_option`.
+    """
     is_proto = (given_type or _EXTENSIONS.get(files.extension(path))) == "PROTOBUF"
     text = read_proto(path) if is_proto else files.read_text(path, SCHEMAS)
     if not text.strip():
@@ -43,7 +47,7 @@ def read_schema(path: Path, given_type: str | None, type_option: str = "--type")
 
 
 def read_proto(path: Path) -> str:
-    """As for protoc, comments need not be UTF-8. Raises InvalidFile."""
+    """Read a .proto file, or raise InvalidFile. As in protoc, its comments need not be UTF-8."""
     try:
         return files.read_text(path, SCHEMAS)
     except InvalidFile:

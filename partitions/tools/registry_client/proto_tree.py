@@ -1,4 +1,4 @@
-"""A folder of .proto files, in the order in which they can be registered."""
+"""Reads a folder of .proto files, and sorts them into an order in which they can be registered."""
 
 from __future__ import annotations
 
@@ -15,18 +15,22 @@ from partitions.tools.registry_client.files import read_proto
 
 
 class ProtoFile(NamedTuple):
-    """One file of the tree, or one that the tree imports."""
+    """A .proto file to register: one in the user's folder, or one that such a file imports."""
 
     name: str
-    """As an import spells it."""
+    """This is the file's relative path, as an import statement spells it."""
     path: Path
     text: str
     imports: list[str]
-    """Without those that every registry knows."""
+    """These are the files that it imports, except for the well-known ones that every registry
+    has."""
 
 
 def read_tree(root: Path, import_paths: Sequence[Path]) -> list[ProtoFile]:
-    """Each file after its imports. All of them compile. Raises InvalidFile and Failed."""
+    """Return the .proto files under `root` and their imports, each after the files that it imports.
+
+    Every file is compiled to validate it. Raises InvalidFile or Failed.
+    """
     try:
         formats.require("PROTOBUF")
     except formats.MissingLibrary as error:
@@ -78,7 +82,10 @@ def _files(root: Path, import_paths: Sequence[Path]) -> dict[str, ProtoFile]:
 
 
 def _below(root: Path) -> Iterator[Path]:
-    """The .proto files that are not hidden. Links are followed last, and to each folder once."""
+    """Yield the .proto files under `root`, except hidden ones.
+
+    Symbolic links to folders are followed last, and each folder is visited once.
+    """
     waiting, seen = deque([root]), set(root.resolve().parents)
     while waiting:
         folder = waiting.pop()

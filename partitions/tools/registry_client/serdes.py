@@ -1,7 +1,7 @@
-"""Keys and values in the framing of Confluent's serializers, as JSON and from JSON.
+"""Converts keys and values between JSON and the wire format of Confluent's serializers.
 
-A zero byte and the schema's id in four bytes come first. Newer serializers can put that, or a one
-and the schema's guid, into a header of the record instead.
+Such a *framed* value starts with a zero byte and the schema's id in four bytes. Newer serializers
+can put that prefix, or a byte 1 and the schema's GUID, into a header of the record instead.
 """
 
 from __future__ import annotations
@@ -28,20 +28,22 @@ from partitions.tools.registry_client.client import (
 HEADERS: Final = {"key": "__key_schema_id", "value": "__value_schema_id"}
 SCHEMAS_KEPT_MAX: Final = 500
 UNKNOWN_IDS_MAX: Final = 20
-"""So many unknown ids in a row show that a topic's keys only look framed, as numbers do."""
+"""After this many unknown schema ids in a row, a topic's keys are no longer looked up. They only
+seem to carry an id, as integer keys do."""
 PAUSE_S: Final = 5.0
-"""For this long, a registry's failure is repeated without asking it again."""
+"""After the registry was unreachable, lookups raise the same error for this many seconds without
+contacting it."""
 
 
 class FramedField(NamedTuple):
-    """A key or value that names a schema."""
+    """A record's key or value, split into its schema's id or GUID and the serialized payload."""
 
     schema: int | UUID
     payload: bytes
 
 
 class DecodedField(NamedTuple):
-    """A key or value as JSON's types, and its schema."""
+    """A record's key or value after decoding to JSON's types, with the schema that was used."""
 
     value: object
     schema: int | UUID
@@ -50,17 +52,22 @@ class DecodedField(NamedTuple):
 
     @property
     def description(self) -> dict[str, object]:
-        """The schema, as lines of JSON name it beside the key or value."""
+        """Return the schema's id or GUID, type and name, as JSON output shows them beside the
+        value."""
         named = {"id": self.schema} if isinstance(self.schema, int) else {"guid": str(self.schema)}
         return {**named, "type": self.type, "name": self.name}
 
 
 class UnknownSchema(InvalidData):
-    """The registry has no such schema, so the data may not be framed at all."""
+    """The registry has no schema with this id, so the data may not be in Confluent's format at
+    all."""
 
 
 def frame_of(data: bytes, header: bytes | None = None) -> FramedField | None:
-    """None if it names no schema. `header` is the value of its header among HEADERS."""
+    """Split a key or value into schema id and payload, or return None if it carries no id.
+
+    `header` is the value of the record's header for this field (see HEADERS), if it has one.
+    """
     start = header or data
     size = {b"\0": 5, b"\1": 17}.get(start[:1], 0)
     if not size or len(start) < size or (size == 17 and not header):
@@ -72,7 +79,7 @@ def frame_of(data: bytes, header: bytes | None = None) -> FramedField | None:
 
 
 def referenced_texts(client: RegistryClient, entry: SchemaEntry) -> dict[str, str]:
-    """All that a schema refers to, each after its own references."""
+    """Fetch the texts of all schemas that `entry` references, each after those it depends on."""
     texts: dict[str, str] = {}
     seen: set[str] = set()
 
@@ -92,7 +99,7 @@ def referenced_texts(client: RegistryClient, entry: SchemaEntry) -> dict[str, st
 
 
 def parsed(client: RegistryClient, entry: SchemaEntry) -> ParsedSchema:
-    """With all that it refers to. Raises InvalidSchema and Failed."""
+    """Fetch a schema's references, and parse it. Raises InvalidSchema or Failed."""
     texts = referenced_texts(client, entry)
     try:
         return formats.parse(entry.type, entry.schema, texts, stored=True)
@@ -101,8 +108,10 @@ def parsed(client: RegistryClient, entry: SchemaEntry) -> ParsedSchema:
 
 
 class RegistryDecoder:
-    """Asks for each schema once for each subject, whose context decides what an id means. Threads
-    may share it."""
+    """Decodes keys and values with schemas from the registry. Threads may share it.
+
+    Schemas are cached by subject and id, because a subject's context decides what an id means.
+    """
 
     def __init__(self, client: RegistryClient) -> None:
         self._client = client
@@ -112,7 +121,10 @@ class RegistryDecoder:
         self._failure: tuple[float, Failed] | None = None
 
     def schema(self, topic: str, field: str, named: int | UUID) -> ParsedSchema:
-        """Raises InvalidData if it is unknown or unusable, and Failed about the registry."""
+        """Return the parsed schema that the id or GUID `named` means for a topic's keys or values.
+
+        Raises InvalidData if it is unknown or unusable, and Failed if the registry fails.
+        """
         with self._lock:
             wanted = topic, field, named
             schema = self._schemas.get(wanted) or self._fetch(*wanted)
@@ -121,7 +133,8 @@ class RegistryDecoder:
         return schema
 
     def decode(self, topic: str, field: str, frame: FramedField) -> DecodedField:
-        """Raises InvalidData about this key or value, and Failed about the registry."""
+        """Decode a key or value. Raises InvalidData if it is bad, and Failed if the registry
+        fails."""
         schema = self.schema(topic, field, frame.schema)
         try:
             value, name = schema.decode(frame.payload)
@@ -173,9 +186,10 @@ class RegistryDecoder:
 def encoder(
     client: RegistryClient, topic: str, field: str, choice: str, message: str | None
 ) -> Callable[[bytes], bytes]:
-    """From JSON to a key or value, with ValueError for one that does not fit.
+    """Return a function that serializes JSON as a key or value, in Confluent's wire format.
 
-    `choice` is `latest`, `SUBJECT`, `SUBJECT:VERSION` or `id:NUMBER`.
+    The function raises ValueError for JSON that does not fit the schema. `choice` selects the
+    schema: `latest`, `SUBJECT`, `SUBJECT:VERSION` or `id:NUMBER`.
     """
     entry = _chosen(client, f"{topic}-{field}", choice)
     try:
@@ -195,7 +209,8 @@ def encoder(
 
 
 def subject_and_version(text: str) -> tuple[str, int | None]:
-    """Of `SUBJECT`, `SUBJECT:latest` or `SUBJECT:VERSION`."""
+    """Split `SUBJECT`, `SUBJECT:latest` or `SUBJECT:VERSION`; the version is None for the
+    latest."""
     found = re.fullmatch(r"(.+):(?:latest|([1-9][0-9]{0,9}))", text)
     return (found[1], int(found[2]) if found[2] else None) if found else (text, None)
 

@@ -1,4 +1,4 @@
-"""The keys or the values of a topic as one typed column, and which of them do not fit it."""
+"""Decodes a topic's keys or values into one typed Arrow column, and reports those that fail."""
 
 from __future__ import annotations
 
@@ -40,14 +40,14 @@ _LONG_BYTES: Final = 8
 
 
 class Misfit(NamedTuple):
-    """Why a key or value is not in its column."""
+    """The reason why a record's key or value cannot be decoded into its column's type."""
 
     cause: str
     needs_larger_sample: bool = False
 
 
 class Decoded(NamedTuple):
-    """An element for each value. It is null where there is a misfit."""
+    """A batch of decoded keys or values. `array` is null in the rows that `misfits` lists."""
 
     array: pa.Array
     misfits: dict[int, Misfit]
@@ -55,7 +55,10 @@ class Decoded(NamedTuple):
 
 
 class Column:
-    """It `learn`s from the batches of a sample, `settle`s on a type, and can then `decode`."""
+    """Infers the Arrow type of a topic's keys or values, and then decodes them to that type.
+
+    Call `learn` for each batch of the sample, then `settle` once, and then `decode` for each batch.
+    """
 
     def __init__(
         self,
@@ -67,13 +70,18 @@ class Column:
         *,
         for_sql: bool = False,
     ) -> None:
-        """`field` is "key" or "value", and `form` one of `options.FORMATS`. Outside of the
-        selection, the sample may leave the types of fields open."""
+        """Create the column for `field`, "key" or "value", in a `form` of `options.FORMATS`.
+
+        `given` is the type that the user has specified, or the null type. The types of fields
+        outside `selection` may stay undetermined.
+        """
         self._field, self._form, self._schemas, self._given = field, form, schemas, given
         self._selection, self._for_sql, self._is_guessed = selection, for_sql, form == "auto"
         self._observed: dict[SchemaVersion, pa.DataType] = {}
         self._counts: Counter[str] = Counter()
-        """Of the sample, so many values are `framed`, and of those `known` and `sound`."""
+        """This counts the sample's values that carry a schema id (`framed`), those whose schema
+        is usable (`known`), and those that also decode (`sound`). `objects` counts plain JSON
+        objects."""
         self._is_text = self._is_long = True
         self._no_registry: Exception | None = None
         self._first_cause: str | None = None
@@ -82,12 +90,14 @@ class Column:
         self._would_change = lru_cache(maxsize=64)(self._changes_with)
         self.sampled = 0
         self.whole_type = pa.null()
-        """Its tags say what is special about some fields."""
+        """This is the Arrow type with all fields, selected or not, and still with its
+        `TypeTag`s."""
 
     # --- the sample
 
     def learn(self, values: pa.BinaryArray, headers: list[Any]) -> None:
-        """Widen the type for these values. Damaged ones are passed over."""
+        """Widen the column's type so that it holds these sampled values. Damaged ones are
+        skipped."""
         if self._form in _PLAIN:
             self.sampled += len(values) - values.null_count
             return
@@ -109,7 +119,8 @@ class Column:
                 self._observe(version, objects)
 
     def _observe(self, version: SchemaVersion, group: RowGroup) -> int:
-        """Returns how many of the values are sound."""
+        """Merge the type of `group` into that of its schema version; return how many values
+        decode."""
         count = 0
         for rows, found in _attempts(partial(self._type_of, version), group):
             if isinstance(found, str):
@@ -125,7 +136,7 @@ class Column:
     def _groups(
         self, values: pa.BinaryArray, headers: list[Any]
     ) -> list[tuple[SchemaVersion, RowGroup]]:
-        """The values by their versions. An empty one has no fields, like a tombstone."""
+        """Group values by schema version. A blank value is left out, like a tombstone."""
         found = []
         for schema, group in by_schema(values, headers, self._field).items():
             if schema is not None:
@@ -138,7 +149,11 @@ class Column:
         return found
 
     def _versions(self, schema: Any, group: RowGroup) -> list[tuple[SchemaVersion, RowGroup]]:
-        """Bytes may look framed by chance, so a topic does not need a registry for a few."""
+        """Find the decoders for the values that carry the schema id `schema`.
+
+        Bytes may look like a schema id by chance. So a missing registry only makes these values
+        undecodable, unless the user has named a registry or it has resolved other ids.
+        """
         if self._no_registry is None:
             try:
                 return list(self._schemas.versions(schema, group))
@@ -159,7 +174,7 @@ class Column:
     # --- the type
 
     def settle(self) -> None:
-        """Choose the format by the majority of the sample, and fix the type."""
+        """Fix the column's type after sampling. With `auto`, the majority decides the format."""
         if self._form == "auto" and self.sampled and not self._is_structured():
             self._form = "text" if self._is_text else "bytes"
         if self._form not in _PLAIN:
@@ -183,7 +198,11 @@ class Column:
         return 2 * (counts["framed"] + counts["objects"]) >= self.sampled
 
     def _are_longs(self) -> bool:
-        """A long begins with zero bytes, as a frame does, and its rest may decode by chance."""
+        """Return whether the sampled keys are 8-byte integers that only seem to carry a schema id.
+
+        A small integer begins with a zero byte, as Confluent's framing does, and may decode by
+        chance.
+        """
         ids = {each.id for each in self._observed}
         if not self._is_long or ids & set(self._schemas.ids_of("key")):
             return False
@@ -214,43 +233,49 @@ class Column:
         return usable(kind, self._selection, for_sql=for_sql, is_nested=is_key)
 
     def narrow(self, selection: Selection) -> None:
-        """Decode only these fields, which are among those of the first selection."""
+        """Restrict decoding to these fields, which must be within the constructor's selection."""
         self._selection = selection
 
     @property
     def type(self) -> pa.DataType:
-        """The type of what `decode` gives."""
+        """Return the Arrow type of the arrays that `decode` produces."""
         return settled(selected(self.whole_type, self._selection))
 
     @property
     def has_event_types(self) -> bool:
-        """Whether the sample has records or messages of several names."""
+        """Return whether the sample mixes Avro records or Protobuf messages of several names."""
         return self._layout.has_event_types
 
     @property
     def has_messages_as_json(self) -> bool:
-        """Whether only some messages of the sample have their fields as columns."""
+        """Return whether some Protobuf messages become JSON, while others' fields become
+        columns."""
         return self._layout.has_messages_as_json
 
     @property
     def kept_integers(self) -> set[Path]:
-        """The fields whose older integers Protobuf might wrap."""
+        """Return the paths of integer fields whose older values may not fit the newest Protobuf
+        type."""
         return self._layout.kept_integers()
 
     @property
     def first_cause(self) -> str | None:
-        """Why the first unreadable value of the sample is so."""
+        """Return why the sample's first undecodable value failed, or None if none did."""
         return None if self._form in _PLAIN else self._first_cause
 
     @property
     def has_sound_values(self) -> bool:
-        """Whether a value of the sample could be decoded."""
+        """Return whether at least one value of the sample could be decoded."""
         return bool(self._observed)
 
     # --- the rows
 
     def decode(self, values: pa.BinaryArray, headers: list[Any], *, keeps_on: bool) -> Decoded:
-        """Unless it `keeps_on`, only the first misfit is sure to be found, and ends the work."""
+        """Decode a batch of keys or values, and report those that do not fit the column.
+
+        Without `keeps_on`, decoding stops early, and only the first failing row is sure to be
+        reported.
+        """
         rows, arrays, names, misfits = [], [], [], {}
         is_plain = self._form in _PLAIN
         everything = RowGroup(pa.array(np.arange(len(values))), values)
@@ -273,6 +298,7 @@ class Column:
             return Decoded(arrays[0], misfits, event_types.take(parts))
         if not arrays:
             return Decoded(array, misfits, pa.nulls(len(values), pa.string()))
+        # The values were decoded in groups. Put them back in row order, with null for the rest.
         positions = np.full(len(values), -1)
         positions[np.concatenate(rows)] = np.arange(len(parts))
         order = pa.array(positions, mask=positions < 0)
@@ -287,7 +313,10 @@ class Column:
         return self._layout if version in self._observed else self._layout_with(version)
 
     def _step(self, version: SchemaVersion) -> ConversionStep:
-        """A version that the sample lacks is read only if that changes no other row."""
+        """Return the conversion from a schema version to the column's type, or raise InvalidData.
+
+        A version that was not in the sample is only accepted if it changes no other row's meaning.
+        """
         if isinstance(version.decoder, RefusingDecoder):
             raise InvalidData(version.decoder.cause)
         layout = self._layout_of(version)
@@ -318,7 +347,7 @@ class Column:
         return Misfit(cause)
 
     def _is_unforeseen(self, version: SchemaVersion | None, value: pa.BinaryArray) -> bool:
-        """Whether the columns would be others if this value had been in the sample."""
+        """Return whether the columns would be different if this value had been in the sample."""
         if version is None:
             return self._is_guessed
         is_ignored = version.id is None and self._form == "auto"
@@ -340,7 +369,10 @@ class Column:
 
 
 def _require_same_case(given: pa.DataType, found: pa.DataType) -> None:
-    """SQL ignores the case, so a given column of nulls would hide the field that was meant."""
+    """Raise Invalid if the user's schema spells a field in another case than the records do.
+
+    SQL ignores case, so the user's column, full of nulls, would hide the field that was meant.
+    """
     if pa.types.is_list(given) and pa.types.is_list(found):
         _require_same_case(given.value_type, found.value_type)
     elif pa.types.is_struct(given) and pa.types.is_struct(found):
@@ -361,7 +393,10 @@ def _is_text(values: pa.BinaryArray) -> bool:
 
 
 def _attempts(work: Callable[[pa.Array], Any], group: RowGroup) -> Iterator[tuple[pa.Array, Any]]:
-    """Rows with their result. What fails is split until single rows have their cause, as text."""
+    """Run `work` on a group of values, and yield row numbers with their result or error text.
+
+    A group that fails is split again and again, until each failure is narrowed down to one row.
+    """
     if not (count := len(group.rows)):
         return
     try:

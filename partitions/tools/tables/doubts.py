@@ -1,4 +1,4 @@
-"""Where the columns of a topic can make a query's answer misleading."""
+"""Detects the columns of a topic that could make the answer to an SQL query misleading."""
 
 from __future__ import annotations
 
@@ -27,7 +27,8 @@ _NAMES_MAX: Final = 20
 
 
 def warnings(table: TopicTable, usage: ColumnUsage) -> Iterator[str]:
-    """A sentence for each kind of column that the query uses, and that needs care."""
+    """Yield a warning for each kind of column that the query uses and that may surprise the
+    user."""
     topic = table.topic
     if mixed := _tagged(table, usage.selection, TypeTag.MIXED):
         text = _as_text(table.outline, next(iter(mixed)), "$")
@@ -53,7 +54,7 @@ def warnings(table: TopicTable, usage: ColumnUsage) -> Iterator[str]:
 
 
 def require_numbers(table: TopicTable, usage: ColumnUsage) -> None:
-    """Raises Invalid if the query may compare numbers that SQL has only as JSON, by their text."""
+    """Raise Invalid if the query computes with numbers that SQL only has as JSON text."""
     if wide := _tagged(table, usage.computed, TypeTag.NUMBER):
         cast = _as_double(table.outline, next(iter(wide)))
         raise Invalid(
@@ -64,17 +65,17 @@ def require_numbers(table: TopicTable, usage: ColumnUsage) -> None:
 
 
 def computes_with_unknown_types(table: TopicTable, usage: ColumnUsage) -> bool:
-    """Whether the query computes with a field that is only null or `{}` in the sample.
+    """Return whether the query computes with a field that is only null or `{}` in the sample.
 
-    No later record would show that: DuckDB may not read a column of the type NULL at all, and
-    JSON holds anything.
+    No later record would reveal the real type: DuckDB may not read a column of the type NULL at
+    all, and JSON holds anything.
     """
     found = leaves(selected(table.outline, usage.computed))
     return any(pa.types.is_null(kind) or tag_of(kind) is TypeTag.EMPTY for _, kind in found)
 
 
 def lacks_names(tables: Iterable[TopicTable], usage: ColumnUsage) -> bool:
-    """Whether the query has a name that none of the tables knows."""
+    """Return whether the query refers to a column or field that none of the tables has."""
     outlines = [pa.struct(OF_ERRORS), *(each.outline for each in tables)]
     return not all(
         any(_has(outline, path) for outline in outlines for path in meanings)
@@ -83,13 +84,16 @@ def lacks_names(tables: Iterable[TopicTable], usage: ColumnUsage) -> bool:
 
 
 def names_errors(usage: ColumnUsage) -> bool:
-    """Whether the query names a column that only `--errors keep` adds."""
+    """Return whether the query refers to a column that only `--errors keep` adds."""
     paths = (path for meanings in usage.references for path in meanings)
     return any(folded(path[0]) in OF_ERRORS for path in paths if path)
 
 
 def _as_text(kind: pa.DataType, path: Path, key: str, value: str = "") -> str:
-    """SQL for the text at the key of a JSON field, or for a list of such texts."""
+    """Return the SQL that extracts `key` as text from the JSON field at `path`, for a warning.
+
+    If the path crosses a list or map, the expression gives a list of texts.
+    """
     if pa.types.is_struct(kind):
         field = f"{value}.{identifier(path[0])}" if value else identifier(path[0])
         return _as_text(kind[path[0]].type, path[1:], key, field)
@@ -100,7 +104,10 @@ def _as_text(kind: pa.DataType, path: Path, key: str, value: str = "") -> str:
 
 
 def _as_double(kind: pa.DataType, path: Path) -> str:
-    """SQL that casts a field. A list or map is cast whole, since any other use is refused."""
+    """Return the SQL that casts the field at `path` to double, to suggest in an error message.
+
+    A list or map is cast as a whole, since any other use of it is rejected.
+    """
     names = []
     while pa.types.is_struct(kind):
         names.append(identifier(path[0]))

@@ -27,14 +27,16 @@ from partitions.tools.target import Target
 BATCH_RECORDS: Final = 16_384
 BATCH_BYTES: Final = 8 << 20
 _POLL_RECORDS: Final = 500
-"""Python's garbage collector starts when a few more objects than this are alive."""
+"""One poll takes at most this many records, because slightly more new objects would trigger
+Python's garbage collector."""
 _REQUIRED: Final = {
     "isolation.level": "read_committed",
     "auto.offset.reset": "error",
     "enable.partition.eof": True,
     "enable.auto.commit": False,
 }
-"""A profile does not change these settings."""
+"""Reading a table depends on these consumer settings, so the user's profile cannot override
+them."""
 _DEFAULTS: Final = {
     "fetch.queue.backoff.ms": 10,
     "fetch.wait.max.ms": 50,
@@ -44,7 +46,8 @@ _DEFAULTS: Final = {
 
 
 class RecordColumns(NamedTuple):
-    """Records as columns of one length. Those of a partition are in their order."""
+    """A batch of undecoded records, stored by column. Each partition's records are in offset
+    order."""
 
     partitions: NDArray[np.int32]
     offsets: NDArray[np.int64]
@@ -67,7 +70,7 @@ class RecordColumns(NamedTuple):
 
 
 class DeletedRange(NamedTuple):
-    """Records that were deleted before they were read, from this offset on."""
+    """A gap in a table: records from this offset on were deleted before they could be read."""
 
     partition: int
     offset: int
@@ -75,7 +78,7 @@ class DeletedRange(NamedTuple):
 
 
 class Unused(NamedTuple):
-    """What is not needed of the records. It is given as if they had none."""
+    """Flags for the record fields that a query does not need. They are fetched as null or -1."""
 
     keys: bool = False
     timestamps: bool = False
@@ -91,7 +94,10 @@ def fetch(
     on_poll: Callable[[int], None],
     unused: Unused = NOTHING_UNUSED,
 ) -> Iterator[RecordColumns | DeletedRange]:
-    """The committed records of these partitions. `on_poll` gets their numbers, and may raise."""
+    """Yield batches of the committed records in each partition's range, and any deleted ranges.
+
+    `on_poll` is called with the number of records after each poll, and may raise to stop the fetch.
+    """
     ranges = {partition: offsets for partition, offsets in ranges.items() if offsets}
     if not ranges:
         return
@@ -144,7 +150,8 @@ class _Fetcher:
                 )
 
     def _poll(self) -> tuple[RecordColumns, list[Message]]:
-        """Collect records until a batch is full, nothing comes, or librdkafka reports an event."""
+        """Collect records until a batch is full, a poll is empty, or librdkafka reports an
+        event."""
         columns: list[list[Any]] = [[] for _ in RecordColumns._fields]
         partitions, offsets, timestamps, keys, values, headers = columns
         events: list[Message] = []
@@ -179,7 +186,11 @@ class _Fetcher:
         return records, events
 
     def _headers(self, messages: list[Message]) -> list[Any]:
-        """Like `rendering.exact_headers`, but without a call of Python code for each record."""
+        """Return each message's headers, even with names that are not UTF-8.
+
+        The result is that of `rendering.exact_headers`, without a call of Python code for each
+        record.
+        """
         found: list[Any] = []
         while len(found) < len(messages):
             try:

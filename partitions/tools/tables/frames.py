@@ -1,4 +1,4 @@
-"""A table as a DataFrame that pandas can save as Parquet and read back.
+"""Converts an Arrow table to a DataFrame that pandas can save as Parquet and read back.
 
 pandas writes the name of each dtype into the file, and cannot parse that of a nested ArrowDtype or
 of JSON. So such columns are called `object` there, which is how pandas reads them.
@@ -22,7 +22,8 @@ class _NestedDtype(pandas.ArrowDtype):  # type: ignore[misc]
 
 
 class _NestedArray(pandas.arrays.ArrowExtensionArray):  # type: ignore[misc]
-    """Keeps the dtype through filters, joins and copies, which derive it from the values."""
+    """An array that keeps `_NestedDtype` through filters, joins and copies, which would reset
+    it."""
 
     @property
     def dtype(self) -> Any:
@@ -35,5 +36,5 @@ def _dtype_of(kind: pa.DataType) -> Any:
 
 
 def frame_of(table: pa.Table) -> Any:
-    """The frame shares the table's memory, and has its types."""
+    """Return a pandas DataFrame that shares the Arrow table's memory and keeps its types."""
     return table.to_pandas(types_mapper=_dtype_of)

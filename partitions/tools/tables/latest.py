@@ -1,4 +1,4 @@
-"""The latest value of each key. Two passes over the records keep only the keys in memory."""
+"""Keeps only the latest value of each key, in two passes, so that only keys stay in memory."""
 
 from __future__ import annotations
 
@@ -10,24 +10,29 @@ import numpy as np
 from partitions.tools.tables.fetching import DeletedRange, RecordColumns
 
 _Version = tuple[int, int, int, bool]
-"""The timestamp, partition and offset of a record, and whether it has a value."""
+"""A key's record is remembered by timestamp, partition, offset, and whether it has a value."""
 
 
 class LatestValueFilter:
-    """It `choose`s in one pass, and `select`s in the next. Newer records can follow likewise."""
+    """Filters records down to the latest value of each key.
+
+    Call `choose` on a first pass over the records, and `select` on a second. Both passes can be
+    repeated for newer records.
+    """
 
     def __init__(self) -> None:
         self._chosen: dict[bytes | None, _Version | None] = {}
-        """A key has None once its row is given."""
+        """This maps each key to its latest record, or to None once `select` has returned that
+        record."""
 
     def knows(self, key: bytes | None) -> bool:
-        """Whether the key had a value or a tombstone."""
+        """Return whether `choose` has seen a record of this key, even a tombstone."""
         return key in self._chosen
 
     def choose(self, batches: Iterable[RecordColumns]) -> None:
-        """Offsets decide within a partition, and timestamps between partitions.
+        """Find each key's latest record: by offset within a partition, by timestamp across them.
 
-        Keys that have their row are passed over.
+        Keys whose row `select` has already returned are skipped.
         """
         last: dict[int, dict[bytes | None, _Version]] = defaultdict(dict)
         for found in batches:
@@ -43,7 +48,8 @@ class LatestValueFilter:
         self._chosen.update(newest)
 
     def select(self, records: RecordColumns, *, keyless: bool) -> RecordColumns:
-        """The chosen records among these, and with `keyless` those that have no key."""
+        """Return the records that are their key's latest value, and with `keyless` those without
+        key."""
         wanted = np.array(records.keys.is_null(), bool) & keyless
         columns = records.keys, records.partitions, records.offsets
         rows = zip(*(each.tolist() for each in columns), strict=True)
@@ -53,7 +59,8 @@ class LatestValueFilter:
         return records.where(wanted)
 
     def missing(self) -> Iterator[DeletedRange]:
-        """The chosen values that no second pass has found."""
+        """Yield the latest values that `choose` found, but that were deleted before `select`
+        ran."""
         cause = "the latest value of a key was deleted before it was read"
         for _, partition, offset, has_value in filter(None, self._chosen.values()):
             if has_value:

@@ -1,4 +1,4 @@
-"""How the versions and event types of a topic's keys or values become one type."""
+"""Combines the schema versions and event types of a topic's keys or values into one Arrow type."""
 
 from __future__ import annotations
 
@@ -22,12 +22,15 @@ from partitions.tools.tables.formats.steps import (
 from partitions.tools.tables.schemas import SchemaHistory, SchemaVersion
 
 VALUE: Final = "_value"
-"""This column has a value that has no fields."""
+"""A value without fields, such as a number or a text, goes into the column with this name."""
 _NO_VALUES: Final = pa.array([], pa.binary())
 
 
 class TableLayout:
-    """The step and the event type of each version. It depends on schemas, and on no value."""
+    """Holds each schema version's conversion step and event type (its record's or message's name).
+
+    The layout depends only on the schemas, never on values.
+    """
 
     def __init__(self, history: SchemaHistory) -> None:
         self._history = history
@@ -41,7 +44,8 @@ class TableLayout:
         self.steps: dict[SchemaVersion, ConversionStep] = dict.fromkeys(versions, SAME)
         self.steps.update(zip(binary, resolve(parts), strict=True))
         self.has_messages_as_json = False
-        """Whether some messages are JSON in VALUE, while others have their fields as columns."""
+        """True if some Protobuf messages are JSON in `_value`, while others have their fields as
+        columns."""
         self._keep_fields_as_columns(binary)
 
         newest = {families[each]: each.decoder.shape.names for each in reversed(history.written)}
@@ -49,7 +53,10 @@ class TableLayout:
         self.has_event_types = len(set(self.event_types.values()) - {None}) > 1
 
     def _keep_fields_as_columns(self, binary: list[SchemaVersion]) -> None:
-        """A lone number or text among records would make JSON of them all."""
+        """Move values without fields into `_value`, if other versions are records.
+
+        Otherwise one plain number or text among the records would turn them all into JSON.
+        """
         with_fields = {
             each
             for each in self._history.written
@@ -61,7 +68,10 @@ class TableLayout:
                 self.has_messages_as_json |= each.decoder.shape.kind == "json"
 
     def type(self, observed: Mapping[SchemaVersion, pa.DataType]) -> pa.DataType:
-        """One type for what was observed of each written version, in the order of the columns."""
+        """Return the Arrow type that holds the types `observed` in each sampled schema version.
+
+        Its fields are in the order of the table's columns.
+        """
         unwritten = [
             self.steps[each].type(each.decoder.type_of(_NO_VALUES))
             for each in reversed(self._history.unwritten)
@@ -72,11 +82,13 @@ class TableLayout:
         return reduce(extended, unwritten, reduce(merged, written))
 
     def kept_integers(self) -> set[Path]:
-        """The fields whose newest type cannot hold all integers of an older written one."""
+        """Return the paths of fields whose newest integer type is too narrow for an older
+        version's."""
         return {path for x in self._history.written for path in kept_integers(self.steps[x])}
 
     def changes(self, earlier: TableLayout, selection: Selection) -> bool:
-        """Whether the versions that were written before are now read in another way."""
+        """Return whether this layout reads a version's selected fields differently from
+        `earlier`."""
         if selection is None and self.has_event_types != earlier.has_event_types:
             return True
         if selection != {} and self.has_messages_as_json != earlier.has_messages_as_json:
@@ -89,7 +101,7 @@ class TableLayout:
 
 
 def _keys(version: SchemaVersion, is_of_subject: bool) -> Iterator[Hashable]:
-    """Versions that share a key are versions of one event type.
+    """Yield the keys that identify a version's event type. Versions that share one are grouped.
 
     Within a subject, Avro ignores namespaces, and the title of a JSON Schema can change.
     """

@@ -1,4 +1,4 @@
-"""What a user can ask of a table, and the error for a record that cannot be in it."""
+"""Defines the options for reading a topic as a table, and the errors for unreadable records."""
 
 from __future__ import annotations
 
@@ -14,12 +14,13 @@ SAMPLE: Final = 10_000
 SAMPLE_ALL: Final = "with --sample 0, or sample=0, all records decide the columns"
 
 Offsets = int | Mapping[int, int] | None
-"""One offset for all partitions, or one for each of some partitions."""
+"""An offset bound is one offset for all partitions, a dict by partition, or None for no bound."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class TableOptions:
-    """`quorate.read_table` explains these fields."""
+    """Which records a table has and how they are decoded. `quorate.read_table` explains each
+    field."""
 
     since_ms: int | None = None
     until_ms: int | None = None
@@ -64,4 +65,4 @@ class UnreadableRecord(Failed):
 
 
 class SampleTooSmall(UnreadableRecord):
-    """The record is sound, and would have fitted if it had been in the sample."""
+    """A record is valid, but does not fit the columns because the sample had none like it."""

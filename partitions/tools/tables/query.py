@@ -42,7 +42,10 @@ _NEEDS_KEEP: Final = "_error, _raw_key and _raw_value are columns only with --er
 
 
 class Writer(Protocol):
-    """Writes a result. If it has not called `on_print`, it can be called again."""
+    """Writes a query's result. It must call `on_print` before any output that cannot be taken back.
+
+    Until then, the query may be restarted, and the writer called again.
+    """
 
     def __call__(
         self, result: duckdb.DuckDBPyRelation, *, on_print: Callable[[], None]
@@ -57,8 +60,11 @@ def run_query(
     write: Writer,
     check: Callable[[], object],
 ) -> None:
-    """`schemas` has columns in SQL by topic. The query runs in another thread. This one reports
-    progress, and keeps calling `check`, which ends the query by raising."""
+    """Run the SQL query `text` on the cluster's topics, and pass its result to `write`.
+
+    `schemas` maps topics to column definitions in SQL. The query runs in another thread, while this
+    one reports progress and keeps calling `check`, which can cancel the query by raising.
+    """
     with TemporaryDirectory(prefix="quorate-sql-") as spill:
         database = duckdb.connect(config=_SETTINGS | {"temp_directory": spill})
         query, progress = _Query(database, target, options, schemas), ProgressReporter("records")
@@ -76,7 +82,7 @@ def run_query(
 
 
 class _Table(TopicTable):
-    """Keeps its failure, of which DuckDB passes on only a traceback as text."""
+    """A topic's table that remembers its exception, which DuckDB only passes on as text."""
 
     failure: Failed | None = None
 
@@ -89,11 +95,12 @@ class _Table(TopicTable):
 
 
 class _NeedsAllRecords(Exception):
-    """The sample does not show the columns that the query needs."""
+    """The sample does not show the columns that the query needs, so it restarts with all
+    records."""
 
 
 class _NeedsAllColumns(Exception):
-    """The query uses a column in a way that `usage` has not seen."""
+    """The query uses a column that `usage_of` did not detect, so it restarts with all columns."""
 
 
 class _Query:
@@ -166,7 +173,8 @@ class _Query:
             raise
 
     def _bind_to_all_columns(self, text: str) -> None:
-        """DuckDB's error about a wrong name then suggests the right one."""
+        """Bind the query to empty tables with all columns, so that DuckDB's error can suggest a
+        name."""
         for table in self._tables:
             empty = pa.Table.from_batches([], pa.schema(settled(table.outline)))
             self._database.register(table.topic, empty)
@@ -243,6 +251,6 @@ class _Query:
 
 
 def _without_unit(kind: pa.DataType) -> pa.DataType:
-    """Arrow gives `timestamp` and `timestamptz` a unit that the user has not named."""
+    """Tag SQL's `timestamp` and `timestamptz`, whose unit in Arrow the user did not choose."""
     is_plain = pa.types.is_timestamp(kind) and kind.unit == "us"
     return tagged(kind, TypeTag.NO_UNIT) if is_plain else kind

@@ -1,4 +1,4 @@
-"""`quorate.read_table`: a topic as a table, for programs."""
+"""Implements `quorate.read_table`, which gives programs a topic as an Arrow table."""
 
 from __future__ import annotations
 
@@ -113,7 +113,7 @@ def _text(value: object) -> str | None:
 
 
 def _timeout_s(timeout: object) -> float:
-    """Like `--timeout`, this also takes a text with a unit."""
+    """Return the timeout in seconds. Like `--timeout`, it may also be a text with a unit."""
     text = str(DEFAULT_TIMEOUT_S if timeout is None else timeout)
     try:
         seconds = float(text)

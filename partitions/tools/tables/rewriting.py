@@ -1,4 +1,4 @@
-"""Changes values at any depth of a result in SQL, so that a file or JSON holds them exactly."""
+"""Rewrites the nested values of a DuckDB result, so that an output format can hold them exactly."""
 
 from __future__ import annotations
 
@@ -11,11 +11,13 @@ from duckdb import SQLExpression
 from partitions.tools.errors import Invalid
 
 Change = Callable[[str, Any, str], str]
-"""Takes the SQL of an innermost value, its type and its column's name, and returns new SQL."""
+"""Such a function takes the SQL expression of an innermost value, its type and its column's name,
+and returns a new expression."""
 
 
 def rewritten(result: Relation, change: Change) -> Relation:
-    """The same columns, with each innermost value changed."""
+    """Return a DuckDB result with the same columns, and `change` applied to each innermost
+    value."""
     columns = []
     for number, (name, kind) in enumerate(zip(result.columns, result.types, strict=True), 1):
         value = _Column(name, change).rewritten(f"#{number}", kind, 0)
@@ -24,12 +26,12 @@ def rewritten(result: Relation, change: Change) -> Relation:
 
 
 def literal(text: str) -> str:
-    """The text as a constant of SQL."""
+    """Quote a text as an SQL string literal."""
     return "'" + text.replace("'", "''") + "'"
 
 
 def identifier(text: str) -> str:
-    """The text as a name of SQL."""
+    """Quote a text as an SQL identifier."""
     return '"' + text.replace('"', '""') + '"'
 
 
@@ -38,7 +40,8 @@ class _Column:
         self._name, self._change = name, change
 
     def rewritten(self, value: str, kind: Any, depth: int) -> str:
-        """The value itself if nothing in it changes."""
+        """Return the SQL expression `value` with its innermost values changed, or as it is if none
+        is."""
         item = f"quorate_item_{depth}"
         if kind.id in ("list", "array"):
             new = self.rewritten(item, kind.children[0][1], depth + 1)

@@ -1,4 +1,4 @@
-"""Finds the decoder for each key or value that names a schema of the registry."""
+"""Finds the decoder for each key or value that carries a schema id of the registry."""
 
 from __future__ import annotations
 
@@ -29,11 +29,12 @@ from partitions.tools.target import Target
 
 _FRAME_BYTES: Final = 5
 VERSIONS_MAX: Final = 100
-"""So many of a subject's newest versions give columns even if the sample has no record of them."""
+"""Up to this many of a subject's newest versions add columns, even if the sample has no record of
+them."""
 
 
 class RowGroup(NamedTuple):
-    """Some keys or values of a batch, with the numbers of their rows."""
+    """A subset of a batch's keys or values, with their row numbers in the batch."""
 
     rows: pa.Array
     values: pa.BinaryArray
@@ -55,7 +56,10 @@ def _grouped(pairs: list[tuple[int, bytes]]) -> RowGroup:
 def by_schema(
     values: pa.BinaryArray, headers: list[Any], field: str
 ) -> dict[int | UUID | None, RowGroup]:
-    """The values that are not null, without their frames, by the schema that they name."""
+    """Group the non-null values by their schema id or GUID, and strip Confluent's framing.
+
+    Values without a schema id are grouped under None.
+    """
     name = serdes.HEADERS[field]
     present = RowGroup(pa.array(np.flatnonzero(values.is_valid())), values.drop_null())
     if not len(present.rows):
@@ -78,7 +82,7 @@ def _without_start(group: RowGroup, size: int) -> RowGroup:
 
 
 class RefusingDecoder(NamedTuple):
-    """The decoder of values that cannot be decoded."""
+    """A stand-in decoder for an unknown or unusable schema. It raises InvalidData with `cause`."""
 
     cause: str
 
@@ -101,7 +105,7 @@ class RefusingDecoder(NamedTuple):
 
 @dataclass(frozen=True)
 class SchemaVersion:
-    """A schema, and for Protobuf one of its messages. Plain JSON has no `id`."""
+    """A schema with its decoder; for Protobuf, one of its messages. Plain JSON has the id None."""
 
     id: int | UUID | None
     message: str | None
@@ -111,16 +115,20 @@ class SchemaVersion:
 
 
 class SchemaHistory(NamedTuple):
-    """The versions that give a topic its columns. Both lists begin with the newest."""
+    """The schema versions from which a topic's columns are derived, each list newest first.
+
+    The sample has records of the `written` versions. The `unwritten` ones are only registered.
+    """
 
     written: list[SchemaVersion]
     unwritten: list[SchemaVersion]
     of_subject: set[SchemaVersion]
-    """These are in the topic's own subject."""
+    """These versions belong to the topic's own subject, such as `orders-value`."""
 
 
 class TopicSchemas:
-    """The schemas of a topic's keys or values. The registry is only asked when one is needed."""
+    """Looks up the schemas of a topic's keys or values. The registry is only contacted on
+    demand."""
 
     def __init__(self, target: Target, topic: str, field: str) -> None:
         self._target, self._topic, self._field = target, topic, field
@@ -139,7 +147,11 @@ class TopicSchemas:
     def versions(
         self, wanted: int | UUID, group: RowGroup
     ) -> Iterator[tuple[SchemaVersion, RowGroup]]:
-        """The values of one schema with their decoders. Raises Failed about the registry."""
+        """Yield the decoder for the values of the schema `wanted`; for Protobuf, one for each
+        message.
+
+        Raises Failed if a request to the registry fails.
+        """
         try:
             schema = self._lookup.schema(self._topic, self._field, wanted)
         except InvalidData as error:
@@ -154,7 +166,10 @@ class TopicSchemas:
         return SchemaVersion(number, message, decoder, schema.schema_type, schema.canonical)
 
     def ids_of(self, field: str) -> list[int]:
-        """The schemas of the topic's subject for keys or values, if the user may list them."""
+        """Return the schema ids in the topic's `key` or `value` subject, oldest version first.
+
+        The list is empty if the subject does not exist, or the user may not read it.
+        """
         return self._ids(f"{self._topic}-{field}")
 
     def _ids(self, subject: str) -> list[int]:
@@ -167,8 +182,11 @@ class TopicSchemas:
         return self._subjects[subject]
 
     def history(self, written: Collection[SchemaVersion]) -> SchemaHistory:
-        """A later schema has a higher id, unless it was registered in another subject before.
-        So subjects decide the order as far as they can."""
+        """Order the sampled schema versions by age, and add the subject's unsampled versions.
+
+        A later schema has a higher id, unless it was registered in another subject before. So the
+        order of versions in subjects takes precedence over the ids.
+        """
         listed = list(self._of_subject([each.message for each in written if each.message]))
         by_text = {(each.text, each.message): each for each in listed}
         same = {x: x if x in listed else by_text.get((x.text, x.message), x) for x in written}
@@ -204,7 +222,10 @@ def _number(version: SchemaVersion) -> int:
 
 
 def _by_message(schema: Any, group: RowGroup) -> list[tuple[str | None, RowGroup]]:
-    """A zero byte stands for the first message of a Protobuf schema, which is the usual one."""
+    """Group Protobuf values by the message that they name, and strip the message indexes.
+
+    Usually each begins with a zero byte, which stands for the schema's first message.
+    """
     if schema.message_names() and not pc.starts_with(group.values, "\0").false_count:
         return [(schema.message_names()[0], _without_start(group, 1))]
     found = defaultdict(list)
@@ -218,7 +239,7 @@ def _by_message(schema: Any, group: RowGroup) -> list[tuple[str | None, RowGroup
 
 
 def decoder_of(schema: Any, message: str | None) -> SchemaDecoder:
-    """The libraries of a format are imported when a topic has it."""
+    """Return the decoder for a parsed schema, importing its format's libraries only now."""
     try:
         if schema.schema_type == "AVRO":
             return AvroDecoder(schema.root)

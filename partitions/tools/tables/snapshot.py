@@ -1,4 +1,4 @@
-"""Which records a table has. The offsets are fixed once, so that every pass reads the same."""
+"""Decides which records a table has. The offsets are fixed once, so all passes read the same."""
 
 from __future__ import annotations
 
@@ -23,11 +23,12 @@ from partitions.tools.tables.options import Offsets, TableOptions
 from partitions.tools.target import Target
 
 _ROUNDS_MAX: Final = 5
-"""So often, `latest` reads on. Transactions leave unused offsets too, so there has to be an end."""
+"""With `latest`, reading continues past the snapshot's end at most this many times. Gaps in the
+offsets trigger that, and transactions leave gaps too, so there has to be a limit."""
 
 
 class TopicSnapshot:
-    """The committed records that a topic has now, within the bounds of the options."""
+    """The offset ranges of a topic's committed records at one moment, within the user's bounds."""
 
     def __init__(
         self,
@@ -84,13 +85,17 @@ class TopicSnapshot:
 
     @property
     def is_sample_whole(self) -> bool:
-        """Whether the sample has every record."""
+        """Return whether the sample that decides the columns includes every record of the table."""
         size = self._options.sample
         return not size or sum(map(len, self.ranges.values())) <= size
 
     def sample(self, is_enough: Callable[[], bool]) -> Iterator[RecordColumns]:
-        """Records from both ends of each partition. Offsets need not have values, so more follow
-        until it `is_enough`: at last from outside the bounds, for an empty table's columns."""
+        """Yield batches from both ends of each partition, from which the column types are inferred.
+
+        These may hold no value at all, so more batches follow until `is_enough` returns True. The
+        last resort is the newest records outside the user's bounds, so that an empty table has
+        columns too.
+        """
         size, ranges = self._options.sample, self.ranges
         if self.is_sample_whole:
             yield from _records(self._within(ranges))
@@ -105,7 +110,10 @@ class TopicSnapshot:
                 yield records
 
     def read(self) -> Iterator[RecordColumns | DeletedRange]:
-        """One pass over all records."""
+        """Yield all records of the table in batches, and the ranges that were deleted meanwhile.
+
+        Raises Failed if the topic was deleted and created again.
+        """
         yield from self._latest() if self._options.latest else self._within(self.ranges)
         if run(self._target, Client.topic_id, self._topic) != self._topic_id:
             raise Failed(f"topic {self._topic} was deleted and created again while it was read")
@@ -125,8 +133,13 @@ class TopicSnapshot:
         return records
 
     def _latest(self) -> Iterator[RecordColumns | DeletedRange]:
-        """Compaction can remove a value for a newer one past the end, and leaves only an unused
-        offset. So such partitions are read on, for the keys that have no row yet."""
+        """Yield only the latest record of each key, even while compaction runs.
+
+        Compaction can remove a key's value in favour of a newer one past the snapshot's end, and
+        leaves only a gap in the offsets. For example, the snapshot ends at 100, a key has values at
+        40 and 120, and compaction removes the one at 40: the key would be missing. So a partition
+        with gaps is read further, for the keys that have no row yet.
+        """
         latest, ranges = LatestValueFilter(), self.ranges
         for number in range(1 + _ROUNDS_MAX):
             latest.choose(_records(self._within(ranges)))
@@ -158,7 +171,7 @@ class TopicSnapshot:
         return not any(row["name"] == "cleanup.policy" and row["value"] == "delete" for row in rows)
 
     def _from(self, starts: dict[int, int]) -> dict[int, range]:
-        """The offsets from these to the present ends of their partitions."""
+        """Return each partition's range from its offset in `starts` to its last stable offset."""
         partitions = {TopicPartition(self._topic, partition): LATEST for partition in starts}
         ends = run(self._target, positions, partitions, committed=True).required()
         return {partition: range(starts[partition], end) for (_, partition), end in ends.items()}
@@ -170,7 +183,10 @@ class TopicSnapshot:
     def _unknown_key(
         self, latest: LatestValueFilter, partition: int, end: int
     ) -> Iterator[DeletedRange]:
-        """No newer value can stand for the one at an end that the user has given."""
+        """Report the first key that only occurs after the end that the user has given.
+
+        Compaction may have removed its value before that end, and a newer value is no substitute.
+        """
         cause = (
             "its key has no record before the given end, where compaction may have removed one; "
             "without that end, the latest values are complete"
@@ -189,5 +205,5 @@ def _bound(given: Offsets, partition: int, default: int) -> int:
 
 
 def _records(source: Iterator[RecordColumns | DeletedRange]) -> Iterator[RecordColumns]:
-    """Gaps are left to the pass that gives the rows, which meets them too."""
+    """Yield only the batches of records. The pass that produces rows reports the deleted ranges."""
     return (each for each in source if isinstance(each, RecordColumns))

@@ -1,4 +1,4 @@
-"""A topic as a stream of Arrow batches."""
+"""Presents a topic as a stream of Arrow record batches, with a row for each record."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ _SUFFIX: Final = re.compile(r"_\d+$")
 
 
 class TopicTable:
-    """Iterate over it for batches, or give it to a library that takes Arrow streams.
+    """A topic as a table. Iterate over it for batches, or pass it to a library that reads Arrow.
 
     It holds no records and no connection: each use fetches the same offsets again.
     """
@@ -56,10 +56,11 @@ class TopicTable:
         selection: Selection = None,
         for_sql: bool = False,
     ) -> None:
-        """Fix the offsets, and find the columns. `on_poll` gets the numbers of fetched records.
+        """Fix the table's offsets, and read a sample to determine its columns.
 
-        Columns outside of the selection are neither decoded nor in the schema. `for_sql` gives
-        names and types that DuckDB takes without loss.
+        `on_poll` is called with the number of records after each poll. Columns outside `selection`
+        are neither decoded nor in the schema. `for_sql` chooses names and types that DuckDB takes
+        without loss.
         """
         self.topic = topic
         self._keeps_errors = options.errors == "keep"
@@ -118,21 +119,24 @@ class TopicTable:
 
     @property
     def outline(self) -> pa.StructType:
-        """All columns, with tags on their types. Those outside of the selection may be null."""
+        """Return all columns as a struct type with tags. Unselected ones may have the null type."""
         return self._outline
 
     @property
     def column_names(self) -> dict[str, str]:
-        """The column of each field of the values."""
+        """Map each field of the records' values to its column's name, which may have a suffix."""
         return self._names
 
     @property
     def is_sample_whole(self) -> bool:
-        """Whether every record has had its say about the columns."""
+        """Return whether the columns were inferred from all records, rather than from a sample."""
         return self._snapshot.is_sample_whole
 
     def unreadable(self, *, even_some: bool = False) -> str | None:
-        """A sentence that names the cause, if no value of the sample can be read."""
+        """Return a message with the cause if no sampled value can be decoded, and otherwise None.
+
+        With `even_some`, one undecodable value is enough.
+        """
         cause, has_sound = self._value.first_cause, self._value.has_sound_values
         if cause is None or (has_sound and not even_some):
             return None
@@ -140,12 +144,12 @@ class TopicTable:
         return f"{amount} value in the sample of {self.topic} can be read: {cause.rstrip('.')}"
 
     def cautions(self, selection: Selection = None) -> list[str]:
-        """A sentence for each way in which selected columns differ from what a reader expects."""
+        """Return a warning for each way in which the selected columns may surprise the user."""
         ways = self._lost_digits, self._hidden_fields, self._kept_integers
         return [sentence for way in ways if (sentence := way(selection))]
 
     def _kept_integers(self, selection: Selection) -> str | None:
-        """A sentence that names the selected fields whose integers Protobuf might wrap."""
+        """Return a warning about selected integer fields that Protobuf would wrap, or None."""
         kept: set[Path] = {("_key", *path) for path in self._key.kept_integers}
         kept |= {(self._names.get(x[0], VALUE), *x[1:]) for x in self._value.kept_integers if x}
         found = leaves(selected(self._outline, selection))
@@ -157,7 +161,8 @@ class TopicTable:
         return None
 
     def _lost_digits(self, selection: Selection) -> str | None:
-        """A sentence that names the selected fields whose times are cut, if there are any."""
+        """Return a warning about selected time fields that are truncated to microseconds, or
+        None."""
         found = leaves(selected(self._outline, selection))
         if names := [".".join(path) for path, kind in found if tag_of(kind) is TypeTag.CUT]:
             return (
@@ -167,7 +172,7 @@ class TopicTable:
         return None
 
     def _hidden_fields(self, selection: Selection) -> str | None:
-        """A sentence if the selected columns lack the fields of some messages."""
+        """Return a warning if some messages' fields are in `_value` instead of columns, or None."""
         is_used = any(is_selected(selection, x) for x in self._names.values() if x != VALUE)
         if is_used and self._value.has_messages_as_json:
             return (
@@ -195,15 +200,19 @@ class TopicTable:
         return reader.__arrow_c_stream__(requested_schema)
 
     def __array__(self, dtype: object = None, copy: object = None) -> NoReturn:
-        """Without this, `pandas.DataFrame(table)` would put each whole batch into one cell."""
+        """Raise TypeError, or `pandas.DataFrame(table)` would put each whole batch into one
+        cell."""
         raise TypeError("use table.to_pandas(), or pandas.DataFrame.from_arrow(table)")
 
     def read_all(self) -> pa.Table:
-        """All rows as a table in memory."""
+        """Read all rows into one Arrow table in memory."""
         return pa.Table.from_batches(self, self.schema)
 
     def to_pandas(self) -> Any:
-        """A DataFrame with Arrow's types. pandas' own turn integers beside nulls into floats."""
+        """Read all rows into a pandas DataFrame with Arrow's types.
+
+        With pandas' own types, an integer column with nulls would become floats.
+        """
         from partitions.tools.tables.frames import frame_of
 
         return frame_of(self.read_all())
@@ -251,7 +260,11 @@ class TopicTable:
 
 
 def _column_names(fields: list[str], for_sql: bool) -> dict[str, str]:
-    """A field gets a suffix if its name is one of ours, or for SQL that of an earlier field."""
+    """Map each field to a unique column name.
+
+    A field gets a suffix if it clashes with a built-in column such as `_key`, or if for SQL it
+    differs from an earlier field only in case.
+    """
     names: dict[str, str] = {}
     taken, earlier = set(map(folded, fields)), set()
     for field in fields:
@@ -268,7 +281,10 @@ def _column_names(fields: list[str], for_sql: bool) -> dict[str, str]:
 
 
 def _possible_fields(columns: Selection) -> Selection:
-    """The fields that may turn out to be these columns, before their names are known."""
+    """Return the selection of fields that could become these columns, before names are assigned.
+
+    For example, the column `id_1` may come from a field `id` that got a suffix.
+    """
     if columns is None or VALUE in columns:
         return None
     fields = dict(columns)
@@ -279,7 +295,7 @@ def _possible_fields(columns: Selection) -> Selection:
 
 
 def _used_fields(columns: Selection, names: dict[str, str]) -> Selection:
-    """The fields of the selected columns."""
+    """Translate a selection of columns into a selection of the value's fields."""
     if columns is None:
         return None
     fields: dict[str, Selection] = {}
@@ -314,7 +330,7 @@ def _own_text_type(given: pa.DataType) -> pa.DataType:
 
 
 def _headers(headers: list[Any]) -> pa.Array:
-    """Bytes of a name that are not UTF-8 are given as escapes."""
+    """Convert records' headers to an Arrow array, escaping bytes of names that are not UTF-8."""
     if not any(headers):
         offsets = np.zeros(len(headers) + 1, np.int32)
         return pa.ListArray.from_arrays(offsets, pa.array([], _HEADERS.value_type))

@@ -1,4 +1,7 @@
-"""What a query names, found in DuckDB's tree of it. In doubt, it counts as using everything."""
+"""Finds the tables and columns that an SQL query uses, from DuckDB's syntax tree.
+
+In doubt, a query counts as using every column.
+"""
 
 from __future__ import annotations
 
@@ -21,20 +24,23 @@ _TABLES: Final = ("BASE_TABLE", "SUBQUERY", "JOIN")
 
 @dataclass(frozen=True)
 class ColumnUsage:
-    """A name counts for every table of the query."""
+    """The tables and columns that an SQL query uses. Each column name counts for all its tables."""
 
     tables: set[str]
     qualified: dict[str, str] = field(default_factory=dict)
-    """For each table that is written like `a.b` without quotes, it has the last part."""
+    """This maps each table name that is written like `a.b`, without quotes, to its last part."""
     selection: Selection = None
     computed: Selection = None
-    """The part of the selection that is not only cast, or passed on to the result."""
+    """These are the selected fields that the query computes with, rather than only casts or
+    outputs."""
     references: list[list[Path]] = field(default_factory=list)
-    """For each name that the query does not define itself, it has the fields that it can mean."""
+    """For each name that the query uses but does not define, this lists the fields it may refer
+    to."""
 
 
 def usage_of(database: DuckDBPyConnection, text: str) -> ColumnUsage:
-    """Raises Invalid for a statement that lists tables."""
+    """Return the tables and columns that a query uses. Raises Invalid for SHOW TABLES and the
+    like."""
     literal = text.replace("'", "''")
     serializing = f"select json_serialize_sql('{literal}', skip_null := true, skip_empty := true)"
     nodes: list[Node] = []
@@ -93,12 +99,16 @@ class _Tree:
             yield from ((node, tuple(names)) for names in found if names)
 
     def _meanings(self, path: Path) -> list[Path]:
-        """`a.b` is a field of the column `a`, or a column of the table `a`. `a` alone is a row."""
+        """Return the field paths that a dotted name in the query may refer to.
+
+        `a.b` is a field of the column `a`, or a column of the table `a`. A table's name alone is a
+        row.
+        """
         ends = (n for n, name in enumerate(path, 1) if folded(name) in self._table_names)
         return [path, *(path[end:] for end in ends)]
 
     def _uses_unnamed_columns(self) -> bool:
-        """Whether the query can compute with a column that it does not name."""
+        """Return whether the query can compute with a column that it does not name."""
         return (
             bool(self._all("POSITIONAL_REFERENCE", "PIVOT"))
             or any(each.get("ref_type") == "NATURAL" for each in self._all("JOIN"))
@@ -118,7 +128,7 @@ class _Tree:
         )
 
     def _passed_on(self, names: set[str]) -> set[int]:
-        """The nodes whose values are only cast, or only put into the result."""
+        """Return the ids of the syntax nodes whose values are only cast, or only output."""
         passed = {id(each["child"]) for each in self._all("OPERATOR_CAST")}
         if any(each["class"] == "STAR" for each in self._orders):
             return passed
@@ -131,5 +141,8 @@ class _Tree:
 
 
 def _is_order_by_all(order: Node) -> bool:
-    """DuckDB writes it like `columns(*)`, but gives it no place in the text."""
+    """Return whether an ORDER BY expression is ALL.
+
+    DuckDB represents that like `columns(*)`, but without a position in the query's text.
+    """
     return order["class"] == "STAR" and not order.get("query_location_length")

@@ -1,6 +1,6 @@
-"""Arrow's types, and tags on them for what a sample has shown beyond the type.
+"""Provides helpers for Arrow types, and tags that record what a sample showed beyond the type.
 
-Tags guide merging, conversions and warnings. Users never get one: `settled` removes them.
+Tags guide merging, conversions and warnings. Users never see one, because `settled` removes them.
 """
 
 from __future__ import annotations
@@ -15,74 +15,78 @@ import pyarrow.compute as pc
 from pyarrow import types
 
 DIGITS_MAX: Final = 38
-"""DuckDB and polars have no longer decimals."""
+"""A decimal column has at most this many digits, which is the limit of DuckDB and polars."""
 DEPTH_MAX: Final = 24
 FIELDS_MAX: Final = 2000
 
 Path = tuple[str, ...]
-"""The names that lead to a field. Lists and maps add none."""
+"""A path lists the names that lead to a nested field. Lists and maps add no name."""
 
 
 class TypeTag(StrEnum):
-    """What is known about the values of a type."""
+    """A fact about a column's values that its Arrow type cannot express."""
 
     MIXED = auto()
-    """It is JSON, because the values have several types."""
+    """The column is JSON, because its values have several types."""
     ALIKE = auto()
-    """It is JSON, because SQL cannot tell its fields apart. The detail has their names."""
+    """The column is JSON, because its field names differ only in case, which SQL ignores. The tag's
+    detail lists the names."""
     EMPTY = auto()
-    """It is JSON, because no field of its objects was seen."""
+    """The column is JSON, because all its sampled objects were empty."""
     NUMBER = auto()
-    """It is numbers as digits, which no numeric type need hold. The detail is a schema's scale."""
+    """The column holds numbers as text, because they may not fit any numeric type. The tag's detail
+    is the scale that their schema declares."""
     AS_TEXT = auto()
-    """It is JSON that the user has asked for, which is given as text."""
+    """The user has asked for the column as JSON, which is delivered as plain text."""
     LARGE = auto()
-    """It has integers that a double would round."""
+    """The column has integers that a double would round."""
     MEASURED = auto()
-    """It is a decimal whose precision is only that of the values that were seen."""
+    """The column is a decimal whose precision was measured from the sampled values."""
     BASE64 = auto()
-    """It is a decimal of Kafka Connect, for which text is base64."""
+    """The column is a decimal of Kafka Connect, which JSON may carry as a base64 string."""
     FAR = auto()
-    """It has times outside of the 584 years that 64 bits of nanoseconds reach."""
+    """The column has times outside the 584 years that 64 bits of nanoseconds cover."""
     FINE = auto()
-    """It has times with digits below the microsecond."""
+    """The column has times with digits below the microsecond."""
     CUT = auto()
-    """It has times that lose their digits below the microsecond."""
+    """The column has times that are truncated to microseconds, and so lose digits."""
     NO_UNIT = auto()
-    """It is SQL's `timestamp`, which does not say what a number counts."""
+    """The user has declared the column as SQL's `timestamp`, which does not tell the unit of a
+    numeric value."""
 
 
 def tagged(kind: pa.DataType, tag: TypeTag, detail: str = "") -> pa.DataType:
-    """The type with a tag. Arrays can have such a type too."""
+    """Wrap an Arrow type so that it carries a tag and a detail. Arrays can have the result type."""
     return pa.opaque(kind, tag.value, detail)
 
 
 def tag_of(kind: pa.DataType) -> TypeTag | None:
-    """The tag of this type itself, and not of its fields."""
+    """Return the tag on this type itself, or None. Tags on its fields do not count."""
     return TypeTag(kind.type_name) if isinstance(kind, pa.OpaqueType) else None
 
 
 def detail_of(kind: pa.DataType) -> str:
-    """The detail that a marked type was given."""
+    """Return the detail text that `tagged` attached to this type."""
     return str(kind.vendor_name)
 
 
 def bare(kind: pa.DataType) -> pa.DataType:
-    """The type without its own tag. All JSON is JSON_TEXT then."""
+    """Return an Arrow type without its outermost tag. Every JSON type becomes JSON_TEXT."""
     if isinstance(kind, pa.JsonType):
         return JSON_TEXT
     return kind.storage_type if tag_of(kind) else kind
 
 
 JSON_TEXT: Final = pa.large_string()
-"""This type holds JSON until it is settled. Other text is `pa.string()`."""
+"""JSON columns have this type internally, until `settled` replaces it. Other text is
+`pa.string()`."""
 MIXED: Final = tagged(JSON_TEXT, TypeTag.MIXED)
 NUMBER: Final = tagged(JSON_TEXT, TypeTag.NUMBER)
 
 
 @lru_cache(maxsize=1024)
 def settled(kind: pa.DataType) -> pa.DataType:
-    """The type that users get."""
+    """Return the Arrow type that users see: without tags, and with Arrow's own type for JSON."""
     return with_leaves(kind, _settled_leaf)
 
 
@@ -94,17 +98,17 @@ def _settled_leaf(kind: pa.DataType) -> pa.DataType:
 
 
 def folded(name: str) -> str:
-    """A name as SQL compares it. DuckDB ignores the case only of ASCII's letters."""
+    """Return a name in lower case, as DuckDB compares it: only ASCII letters are changed."""
     return name.lower() if name.isascii() else name.encode(errors="replace").lower().decode()
 
 
 def fields_of(struct: pa.StructType) -> dict[str, pa.DataType]:
-    """The types of its fields by their names."""
+    """Return the types of a struct's fields, by field name."""
     return {field.name: field.type for field in struct}
 
 
 def with_leaves(kind: pa.DataType, change: Callable[[pa.DataType], pa.DataType]) -> pa.DataType:
-    """The same nesting, with each innermost type changed."""
+    """Return a nested Arrow type with `change` applied to each innermost type."""
     if types.is_struct(kind) and kind.num_fields:
         return pa.struct({field.name: with_leaves(field.type, change) for field in kind})
     if types.is_map(kind):
@@ -115,7 +119,7 @@ def with_leaves(kind: pa.DataType, change: Callable[[pa.DataType], pa.DataType])
 
 
 def leaves(kind: pa.DataType, path: Path = ()) -> Iterator[tuple[Path, pa.DataType]]:
-    """Each innermost type, with its place."""
+    """Yield the path and the type of each innermost field of a nested Arrow type."""
     if types.is_struct(kind):
         for field in kind:
             yield from leaves(field.type, (*path, field.name))
@@ -126,28 +130,28 @@ def leaves(kind: pa.DataType, path: Path = ()) -> Iterator[tuple[Path, pa.DataTy
 
 
 def item_of(kind: pa.DataType) -> pa.DataType:
-    """The type of a list's items, or of a map's values."""
+    """Return the type of a list's items, or of a map's values."""
     return kind.item_type if types.is_map(kind) else kind.value_type
 
 
 def with_item(kind: pa.DataType, item: pa.DataType) -> pa.DataType:
-    """The same kind of list or map, of other items."""
+    """Return a list or map type like `kind`, but with items or values of the type `item`."""
     return pa.map_(kind.key_type, item) if types.is_map(kind) else pa.list_(item)
 
 
 def children_of(array: pa.StructArray) -> dict[str, pa.Array]:
-    """Its fields by their names. They are null where the struct is."""
+    """Return a struct array's fields by name. Each is null in the rows where the struct is null."""
     return dict(zip(array.type.names, array.flatten(), strict=True))
 
 
 def struct_of(children: Mapping[str, pa.Array], is_null: pa.BooleanArray) -> pa.StructArray:
-    """Unlike Arrow's constructor, this keeps the length of a struct without fields."""
+    """Build a struct array. Unlike Arrow's constructor, this keeps the length without any field."""
     if not children:
         return pc.if_else(is_null, None, pa.repeat(pa.scalar({}, pa.struct([])), len(is_null)))
     return pa.StructArray.from_arrays(list(children.values()), list(children), mask=is_null)
 
 
 def joined(*parts: pa.BinaryArray | bytes) -> pa.Buffer:
-    """For each element in turn its parts, all in one buffer."""
+    """Concatenate `parts` row by row into one buffer. A `bytes` part is repeated in every row."""
     whole = pc.binary_join_element_wise(*parts, b"")
     return whole.buffers()[2][: whole.total_values_length]

@@ -1,4 +1,4 @@
-"""Avro's types in Arrow, and its values record by record. `avro_columns` is the fast way."""
+"""Maps Avro types to Arrow, and decodes Avro values. `avro_columns` speeds up large batches."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ from partitions.tools.tables.formats.selection import Selection, is_selected
 from partitions.tools.tables.formats.steps import SAME, ConversionStep
 
 COLUMNS_FROM: Final = 32
-"""Fewer records are decoded sooner one by one."""
+"""A batch of at least this many records is decoded by column. For fewer, one by one is faster."""
 _PLAIN: Final = {
     "null": pa.null(),
     "boolean": pa.bool_(),
@@ -59,14 +59,21 @@ _TIMES: Final = {
 
 
 class AvroDecoder:
-    """A union is a struct with a field for each type. A record inside itself is JSON."""
+    """Decodes the values of one Avro schema into Arrow arrays.
+
+    A union becomes a struct with a field for each branch, unless it is just one type and null. A
+    record nested inside itself becomes JSON.
+    """
 
     def __init__(self, root: Type) -> None:
         self._root = root
         self.shape = _Shapes().of(root, ())
 
     def type_of(self, values: pa.BinaryArray, selection: Selection = None) -> pa.DataType:
-        """All fields are looked at if they can be, since another version may rename them."""
+        """Return the Arrow type that holds these values.
+
+        Unselected fields are examined too if they decode, since another version may rename them.
+        """
         declared = observed(pa.nulls(0, self.shape.type))
         if not len(values):
             return declared
@@ -88,7 +95,7 @@ class AvroDecoder:
         return converted(step.apply(self._array(values, step.inputs())), wanted, selection)
 
     def _array(self, values: pa.BinaryArray, names: frozenset[str] | None) -> pa.Array:
-        """With `names`, the other fields of a record are only passed over."""
+        """Decode values into an array. With `names`, all other top-level fields are skipped."""
         root, kind, array = self._root, self.shape.type, None
         skipped: frozenset[str] = frozenset()
         if names is not None and root.kind == "record":
@@ -162,7 +169,10 @@ def _scalar(one: Type) -> pa.DataType:
 
 
 def _of_default(one: Type, datum: Any, outer: tuple[Type, ...] | None) -> object:
-    """A default as Arrow takes it, from `avro_data.Converter`. Within JSON, `outer` is None."""
+    """Convert a field's default from `avro_data.Converter` into a value for `pa.array`.
+
+    `outer` lists the enclosing records, and is None inside a value that becomes JSON.
+    """
     if one.kind == "union":
         label, datum = datum
         value = _of_default(next(x for x in one.inner if x.label == label), datum, outer)
@@ -189,7 +199,7 @@ def _of_bytes(one: Type, data: bytes) -> object:
 
 
 class _RecordDecoder(avro_data.AvroDataDecoder):
-    """Gives the values that Arrow takes, where its base class gives those of JSON."""
+    """Decodes one Avro value into Python objects for `pa.array`, rather than for JSON."""
 
     _outer: tuple[Type, ...] = ()
     _in_json = _is_skipping = False

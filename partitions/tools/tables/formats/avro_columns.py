@@ -31,17 +31,18 @@ _DECIMAL_BYTES: Final = 16
 _SIZES: Final = {"boolean": 1, "float": 4, "double": 8}
 _STEPS_MIN: Final = 1000
 _BYTES_PER_STEP: Final = 100
-"""A step takes about as long as so many bytes do record by record."""
+"""One vectorized step takes about as long as decoding this many bytes record by record. A batch
+that needs too many steps for its size is therefore decoded one by one."""
 
 
 class _Unsuitable(Exception):
-    """These records have to be decoded one by one."""
+    """The batch cannot be decoded by column, so its records have to be decoded one by one."""
 
 
 def decode(root: Type, kind: pa.DataType, values: pa.BinaryArray) -> pa.Array | None:
-    """The values as an array that is not yet validated, or None if this way does not suit them.
+    """Decode Avro values by column, or return None if they must be decoded one by one.
 
-    The fields that the type lacks are passed over.
+    Fields that `kind` lacks are skipped. The caller must still validate the array.
     """
     reader = _Reader(values)
     try:
@@ -58,7 +59,10 @@ def _require(holds: Numbers) -> None:
 
 
 class _Reader:
-    """Each method reads the next value of the records whose ascending numbers are in `rows`."""
+    """Reads Avro from many records in step, with a position for each record.
+
+    Each method reads the next value of the records whose ascending numbers are in `rows`.
+    """
 
     def __init__(self, values: pa.BinaryArray) -> None:
         self._buffer = joined(values, b"\0")  # The zero ends a number that is cut off.
@@ -154,7 +158,8 @@ class _Reader:
         return values.view(kind)
 
     def _decimals(self, kind: pa.DataType, starts: Numbers, sizes: Numbers) -> pa.Array:
-        """Avro has the highest byte first. Arrow has it last, and extends the sign."""
+        """Convert Avro's big-endian decimals to Arrow's 16 little-endian bytes, extending the
+        sign."""
         if sizes.min() == 0 or sizes.max() > _DECIMAL_BYTES:
             raise _Unsuitable
         within = sizes[:, None] - 1 - np.arange(_DECIMAL_BYTES)
@@ -196,8 +201,11 @@ class _Reader:
         return pa.MapArray.from_arrays(offsets, names.take(order), values)
 
     def _item_rows(self, rows: Numbers) -> Iterator[Numbers]:
-        """The places in `rows` that have a first item, then those with a second one, and so on.
-        The caller reads these items before it goes on."""
+        """Yield the indexes into `rows` whose array or map has a first item, then a second, and so
+        on.
+
+        The caller must read the items of each round before it resumes the generator.
+        """
         active, left = np.arange(len(rows)), np.zeros(len(rows), np.int64)
         while len(active):
             left[left == 0] = self._block_counts(rows[active[left == 0]])
@@ -238,7 +246,8 @@ class _Reader:
         return (numbers >> 1).astype(np.int64) ^ -(numbers & 1).astype(np.int64)
 
     def _advance(self, rows: Numbers, sizes: Numbers | int) -> Numbers:
-        """Move on by so many bytes, and return the positions before."""
+        """Advance each record's position by its size in bytes, and return the previous
+        positions."""
         starts: Numbers = self.positions[rows]
         _require((sizes >= 0) & (sizes <= self.ends[rows] - starts))
         self.positions[rows] = starts + sizes

@@ -1,4 +1,4 @@
-"""The type that an array's values need, and conversions to another type that lose nothing."""
+"""Finds the type that an array's values need, and converts arrays between types without loss."""
 
 from __future__ import annotations
 
@@ -34,22 +34,22 @@ encode_json: Final = msgspec.json.Encoder(decimal_format="number").encode
 
 
 def json_text(value: object) -> str | None:
-    """The form of a value in a column of JSON."""
+    """Serialize a value for a JSON column. None stays None, rather than becoming `null`."""
     return None if value is None else encode_json(value).decode()
 
 
 def location_of(path: Path) -> str:
-    """The subject of a sentence about a field."""
+    """Return how an error message begins for a path: "The field 'a.b'", or "It" for the value."""
     return f"The field {'.'.join(path)[:80]!r}" if path else "It"
 
 
 def no_column(path: Path) -> InvalidData:
-    """The error for a field that was not in the sample."""
+    """Return the error for a field that has no column, because the sample did not contain it."""
     return InvalidData(f"{location_of(path)} has no column.")
 
 
 def observed(array: pa.Array) -> pa.DataType:
-    """The array's type, with what its values show about decimals and times."""
+    """Return an array's type, refined by the range and precision of its decimals and times."""
     kind = array.type
     if types.is_struct(kind):
         return pa.struct({name: observed(each) for name, each in children_of(array).items()})
@@ -64,9 +64,9 @@ def observed(array: pa.Array) -> pa.DataType:
 def converted(
     array: pa.Array, wanted: pa.DataType, selection: Selection = None, path: Path = ()
 ) -> pa.Array:
-    """The array in the settled wanted type.
+    """Convert an array to the type `wanted`, without that type's tags.
 
-    Raises one of MISFITS where Arrow's own cast would round, or drop a field that is selected.
+    Raises one of `decoding.MISFITS` where Arrow's own cast would round, or drop a selected field.
     """
     kind, final = array.type, settled(wanted)
     if kind == final:
@@ -137,6 +137,7 @@ def _converted_leaves(array: pa.Array, wanted: pa.DataType, path: Path) -> pa.Ar
         # A time before 1970 is negative, and its digits are cut towards the past.
         whole = pc.floor_temporal(array, 1, "microsecond") if types.is_timestamp(final) else array
         return whole.cast(final, safe=False)
+    # Prove that nothing was rounded, by casting back and comparing with the original.
     result = _cast(array, final)
     is_same = pc.or_(pc.equal(_cast(result, array.type), array), array.is_null(nan_is_null=True))
     if is_same.false_count:
@@ -145,7 +146,10 @@ def _converted_leaves(array: pa.Array, wanted: pa.DataType, path: Path) -> pa.Ar
 
 
 def _cast(array: pa.Array, final: pa.DataType) -> pa.Array:
-    """Arrow casts between times and integers only of the same width."""
+    """Cast an array. Between times and integers, go through an integer of the time's width.
+
+    Arrow has no direct cast for other widths.
+    """
     for one, other in ((array.type, final), (final, array.type)):
         if types.is_temporal(one) and types.is_integer(other):
             return array.cast(pa.int32() if one.bit_width == 32 else pa.int64()).cast(final)
@@ -161,7 +165,7 @@ def _as_json(array: pa.Array) -> pa.Array:
 
 
 def _for_json(value: Any, kind: pa.DataType) -> object:
-    """msgspec would quote the JSON within a value, and write NaN as null."""
+    """Prepare a value for msgspec, which would quote embedded JSON and write NaN as null."""
     if isinstance(value, dict):
         is_map = types.is_map(kind)
         return {

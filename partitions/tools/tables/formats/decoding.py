@@ -1,4 +1,4 @@
-"""What the decoders of all formats offer, and how they fail."""
+"""Defines the interface of the Avro, Protobuf and JSON decoders, and the errors they raise."""
 
 from __future__ import annotations
 
@@ -17,18 +17,19 @@ MISFITS: Final = (
     *(InvalidData, ValueError, ArithmeticError, RecursionError, msgspec.DecodeError),
     *(pa.ArrowTypeError, pa.ArrowNotImplementedError),
 )
-"""What decoders and conversions raise about a value."""
+"""Decoders and conversions raise these exceptions for a value that is damaged or does not fit."""
 
 
 class SchemaDecoder(Protocol):
-    """Reads the values of one schema. Both methods raise one of MISFITS if one is damaged."""
+    """Decodes the values of one schema. Its methods raise one of MISFITS if any value is
+    damaged."""
 
     @property
     def shape(self) -> Shape:
-        """What `resolution` needs to know of the schema."""
+        """Return the schema's structure, by which `resolution` matches it with other versions."""
 
     def type_of(self, values: pa.BinaryArray, selection: Selection = None) -> pa.DataType:
-        """A type that holds what is selected of these values, of which there may be none."""
+        """Return an Arrow type that holds the selected fields of `values`, which may be empty."""
 
     def decode(
         self,
@@ -37,20 +38,24 @@ class SchemaDecoder(Protocol):
         selection: Selection = None,
         step: ConversionStep = SAME,
     ) -> pa.Array:
-        """One element for each value, which the step has changed, of the settled wanted type.
+        """Decode `values`, apply `step`, and return an array of the type `wanted`, without its
+        tags.
 
-        A field that this type lacks is an error, unless the selection lacks it too.
+        A selected field that `wanted` lacks is an error.
         """
 
 
 class FieldCount:
-    """A short schema that uses each of its types twice can stand for billions of columns."""
+    """Limits how many nested fields a schema may expand to.
+
+    A short schema that uses each of its types twice can stand for billions of columns.
+    """
 
     def __init__(self) -> None:
         self._count = 0
 
     def add(self) -> None:
-        """Count one field, and fail at the limit."""
+        """Count one field, and raise InvalidData beyond NESTED_FIELDS_MAX."""
         self._count += 1
         if self._count > NESTED_FIELDS_MAX:
             raise InvalidData(f"Its schema has more than {NESTED_FIELDS_MAX} nested fields.")

@@ -1,4 +1,4 @@
-"""The Arrow type that a JSON Schema declares. It is null wherever the values have to tell."""
+"""Derives an Arrow type from a JSON Schema, with null wherever the values must decide the type."""
 
 from __future__ import annotations
 
@@ -34,7 +34,8 @@ _TIMES: Final = {
 
 
 def declared_type(root: JsonSchemaNode) -> pa.DataType:
-    """Demands that are not types, such as `required` and `minimum`, play no part."""
+    """Return a JSON Schema's Arrow type. Constraints such as `required` and `minimum` are
+    ignored."""
     return _type(root, (), FieldCount())
 
 

@@ -1,4 +1,4 @@
-"""Parses JSON with all digits, and infers the type of what no schema declares."""
+"""Parses JSON without rounding numbers, and infers the types that no schema declares."""
 
 from __future__ import annotations
 
@@ -40,16 +40,18 @@ SCALARS: Final = {
     type(None): pa.null(),
 }
 _UNUSED_NAMES_MAX: Final = 200
-"""So many fields that a query does not use are noted in a batch, for messages about wrong names."""
+"""Up to this many field names in a batch are recorded although the query does not use them, so that
+an error about a misspelled name can suggest the right one."""
 _NOT_FOR_MSGSPEC: Final = re.compile(rb"NaN|Infinity|\\u[dD][89a-fA-F]")
 _decode: Final = msgspec.json.Decoder(float_hook=Decimal).decode
 _decode_names: Final = msgspec.json.Decoder(dict[str, msgspec.Raw]).decode
 
 
 def load(data: bytes) -> Any:
-    """Programs on Windows may write a byte order mark first, and Python writes NaN as it is.
+    """Parse a JSON value, with fractions as Decimal, and tolerate common deviations.
 
-    Text that was cut within an emoji has half a surrogate pair, which only its own field fails on.
+    Programs on Windows may write a byte order mark, and Python writes NaN unquoted. Text that was
+    cut within an emoji has half a surrogate pair, which then only fails in its own field.
     """
     data = data.removeprefix(BOM_UTF8)
     try:
@@ -61,7 +63,7 @@ def load(data: bytes) -> Any:
 
 
 def load_lazily(data: bytes) -> Any:
-    """Like `load`, but an object's fields may remain text, which `inferred` parses if needed."""
+    """Parse JSON like `load`, but leave an object's fields unparsed until `inferred` needs them."""
     try:
         return _decode_names(data)
     except msgspec.DecodeError:
@@ -75,7 +77,10 @@ def _loaded(value: Any) -> Any:
 def inferred(
     values: list[Any], declared: pa.DataType, selection: Selection = None, depth: int = 0
 ) -> pa.DataType:
-    """The declared type, completed for these values. Unused fields that it lacks are null."""
+    """Return the type `declared`, with its gaps filled from these parsed JSON values.
+
+    Undeclared fields outside the selection get the null type.
+    """
     if types.is_struct(declared):
         found = _of_objects([x for x in values if type(x) is dict], declared, selection, depth)
         return declared if found == JSON_TEXT else found
@@ -130,7 +135,11 @@ def _of_objects(
 
 
 def _noted(names: list[str], selection: Selection) -> list[str]:
-    """An odd name that the query does not use has no effect on it."""
+    """Return the selected field names, and a limited number of the others.
+
+    Too many or invalid names turn an object into JSON, but must not do so if the query ignores
+    them.
+    """
     return [
         name
         for position, name in enumerate(names)
@@ -139,7 +148,8 @@ def _noted(names: list[str], selection: Selection) -> list[str]:
 
 
 def _of_times(texts: list[str], declared: pa.DataType) -> pa.DataType:
-    """Text that is no time does not count. It is an error when it is read."""
+    """Return the timestamp type that holds these texts. Invalid ones only fail when they are
+    read."""
     with suppress(pa.ArrowInvalid):
         return observed(times.parsed(pa.array(texts, pa.string()), declared.tz))
     if len(texts) == 1:

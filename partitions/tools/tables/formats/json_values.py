@@ -1,4 +1,4 @@
-"""JSON as Arrow arrays: by Arrow's reader where that is exact, and else record by record."""
+"""Decodes JSON into Arrow arrays: with Arrow's reader where that is exact, else one by one."""
 
 from __future__ import annotations
 
@@ -53,12 +53,16 @@ from partitions.tools.tables.formats.steps import SAME, ConversionStep
 _NATIVE: Final = (*SCALARS.values(), pa.int32(), pa.int64())
 _REALS: Final = {16: Struct("<e"), 32: Struct("<f"), 64: Struct("<d")}
 _PICKED_AT_ONCE: Final = 128
-"""So few values stay in the processor's cache between their copy and their parsing."""
+"""Values are parsed in chunks of this many, so that they stay in the CPU's cache between being
+copied and being parsed."""
 _CONNECT_TIMESTAMP: Final = pa.timestamp("ms", "UTC")
 
 
 class JsonDecoder:
-    """Infers the types that `declared` leaves open. JSON has no rules for versions, so no step."""
+    """Decodes JSON values, and infers the types that the schema `declared` leaves open.
+
+    JSON has no rules for schema evolution, so `decode` ignores its `step`.
+    """
 
     def __init__(self, declared: pa.DataType, title: str | None = None) -> None:
         self._declared = declared
@@ -92,8 +96,11 @@ class JsonDecoder:
 
 
 def _as_declared(wanted: pa.DataType, declared: pa.DataType) -> pa.DataType:
-    """Connect's decimals and times have the scale and the unit of their own schema, whatever
-    their column has."""
+    """Return the type in which to parse JSON for a column of the type `wanted`.
+
+    Kafka Connect's decimals and times have the scale and unit of their own schema, not the
+    column's.
+    """
     if types.is_struct(wanted) and types.is_struct(declared):
         own = fields_of(declared)
         return pa.struct({x.name: _as_declared(x.type, own.get(x.name, pa.null())) for x in wanted})
@@ -113,7 +120,7 @@ def _as_written(kind: pa.DataType) -> pa.DataType:
 
 
 def _picked(values: pa.BinaryArray, wanted: pa.DataType, selection: Selection) -> list[Any]:
-    """The values without their unused fields, which msgspec checks but does not decode."""
+    """Parse JSON values without their unselected fields, which msgspec validates but skips."""
     try:
         decode = _picker(_names(wanted, selection)).decode
     except ValueError:  # msgspec takes no names that need escapes.
@@ -136,11 +143,14 @@ def _picked(values: pa.BinaryArray, wanted: pa.DataType, selection: Selection) -
 
 
 _Names = tuple[tuple[str, "_Names | None"], ...]
-"""The fields to keep, each with its own, or with None for the whole value."""
+"""This lists the fields to keep, each with its subfields to keep, or None to keep all of it."""
 
 
 def _names(kind: pa.DataType, selection: Selection) -> _Names | None:
-    """The query's own spellings are kept too, so that it is noticed if a record has one."""
+    """Return the names of the JSON fields to keep, or None to keep the whole value.
+
+    The query's own spellings are included, so that a record with such a field is noticed.
+    """
     if selection is None or not types.is_struct(kind):
         return None
     known = {each.name: _names(each.type, within(selection, each.name)) for each in kind}
@@ -166,7 +176,8 @@ def _of_selected(value: Any, used: Selection) -> Any:
 
 
 def read_at_once(values: pa.BinaryArray, kind: pa.DataType) -> pa.Array | None:
-    """The values by Arrow's reader, or None if that fails or may have changed one of them."""
+    """Parse all values with Arrow's JSON reader; return None if it fails or may have lost
+    digits."""
     if not _is_native(kind):
         return None
     # No JSON has "}\n{" inside it. So values cannot merge, and the count shows if one has split.
@@ -199,7 +210,10 @@ def _is_exact(array: pa.Array) -> bool:
 
 @lru_cache(maxsize=64)
 def _checker(kind: pa.DataType, path: Path) -> Callable[[Any], Any]:
-    """A function that prepares a value for `pa.array`, which alone would drop fields and round."""
+    """Return a function that validates a parsed JSON value and prepares it for `pa.array`.
+
+    Without it, Arrow would silently drop unknown fields and round numbers.
+    """
     if bare(kind) == JSON_TEXT:
         return json_text
     ways = _nested_ways(kind, path) if types.is_nested(kind) else _scalar_ways(kind, path)
@@ -218,7 +232,8 @@ def _checker(kind: pa.DataType, path: Path) -> Callable[[Any], Any]:
 
 
 Ways = dict[type, Callable[[Any], Any]]
-"""The conversion for each class that a column takes. It gives None for what does not fit."""
+"""This maps each Python type that a column accepts to its converter, which returns None for a value
+that does not fit."""
 
 
 def _nested_ways(kind: pa.DataType, path: Path) -> Ways:
@@ -243,7 +258,7 @@ def _scalar_ways(tagged_type: pa.DataType, path: Path) -> Ways:
     kind, tag = settled(tagged_type), tag_of(tagged_type)
 
     def time(number: int | Decimal) -> str | None:
-        """A number counts the column's unit."""
+        """Format an integer as a time, counting it in the column's unit; None for a fraction."""
         if tag is TypeTag.NO_UNIT:
             times.require_microseconds(number, location_of(path))
         return pa.scalar(number, kind).cast(pa.string()).as_py() if type(number) is int else None
@@ -282,7 +297,7 @@ def _decimal(kind: pa.DataType, value: int | Decimal | str) -> Decimal | None:
 
 
 def _of_base64(kind: pa.DataType, text: str) -> Decimal | None:
-    """Connect writes the digits without the point, as an integer with the highest byte first."""
+    """Decode a Kafka Connect decimal: its unscaled digits as a big-endian integer, in base64."""
     try:
         data = b64decode(text, validate=True)
         return (
@@ -293,9 +308,10 @@ def _of_base64(kind: pa.DataType, text: str) -> Decimal | None:
 
 
 def _real(layout: Struct, number: int | Decimal) -> float | None:
-    """A fraction is rounded to the column's precision, but an integer has to stay exact.
+    """Convert a number to a float of the column's width, or return None if it does not fit.
 
-    Beyond the range of a double it is infinite, as Python and DuckDB read it.
+    A fraction is rounded, but an integer has to stay exact. A fraction beyond the range of a double
+    becomes infinite, as in Python and DuckDB.
     """
     nearest: float = layout.unpack(layout.pack(float(number)))[0]
     if isinstance(number, int):
@@ -304,5 +320,5 @@ def _real(layout: Struct, number: int | Decimal) -> float | None:
 
 
 def _time_of_day(kind: pa.DataType, text: str) -> Any:
-    """Arrow parses a time only as part of a timestamp."""
+    """Parse a time of day by prefixing a date, because Arrow only parses whole timestamps."""
     return pa.scalar(f"1970-01-01T{text}").cast(pa.timestamp(kind.unit)).value

@@ -1,4 +1,4 @@
-"""One type for the values of several. Fields are matched by their names."""
+"""Merges Arrow types into one that holds the values of all. Fields are matched by name."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ from partitions.tools.tables.formats.selection import Selection, is_selected, wi
 
 
 def merged(one: pa.DataType, other: pa.DataType) -> pa.DataType:
-    """A type for the values of both."""
+    """Return an Arrow type that holds the values of both types; JSON if nothing else does."""
     if one == other or types.is_null(other):
         return one
     if types.is_null(one):
@@ -55,7 +55,7 @@ def _merged_leaves(one: pa.DataType, other: pa.DataType) -> pa.DataType:
 
 
 def completed(declared: pa.DataType, found: pa.DataType) -> pa.DataType:
-    """The declared type, with the found one wherever it says nothing."""
+    """Return the type `declared`, with `found` filling in its null types and missing fields."""
     if types.is_struct(declared) and types.is_struct(found):
         fields = fields_of(declared)
         for field in found:
@@ -67,7 +67,10 @@ def completed(declared: pa.DataType, found: pa.DataType) -> pa.DataType:
 
 
 def extended(kind: pa.DataType, unwritten: pa.DataType) -> pa.DataType:
-    """The type with those further fields of an unwritten version that displace none in SQL."""
+    """Add to `kind` the fields of a schema version of which the sample has no record.
+
+    A field is left out if its name differs from an existing one only in case, which SQL ignores.
+    """
     if types.is_struct(kind) and types.is_struct(unwritten):
         fields, taken = fields_of(kind), set(map(folded, kind.names))
         for field in unwritten:
@@ -83,7 +86,7 @@ def extended(kind: pa.DataType, unwritten: pa.DataType) -> pa.DataType:
 
 
 def alike(names: Iterable[str]) -> list[str]:
-    """The names that differ from another one only in case."""
+    """Return the names that differ from another of the names only in case."""
     listed = list(names)
     counts = Counter(map(folded, listed))
     return [name for name in listed if counts[folded(name)] > 1]
@@ -92,10 +95,10 @@ def alike(names: Iterable[str]) -> list[str]:
 def usable(
     kind: pa.DataType, selection: Selection, *, for_sql: bool, is_nested: bool = True
 ) -> pa.DataType:
-    """The type with JSON for each struct that its readers cannot take.
+    """Return the type with JSON in place of each struct that Parquet or DuckDB cannot represent.
 
-    Parquet has no struct without fields. The names in a nested struct of DuckDB are not empty, and
-    differ in more than their case. That matters only for the names that are selected.
+    Parquet has no struct without fields. In DuckDB, a nested struct's field names must not be
+    empty, and must differ in more than case. That matters only for the selected names.
     """
     if types.is_list(kind) or types.is_map(kind):
         return with_item(kind, usable(item_of(kind), None, for_sql=for_sql))

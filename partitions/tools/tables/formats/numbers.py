@@ -1,4 +1,4 @@
-"""Which type holds some numbers exactly."""
+"""Chooses the Arrow type that holds a set of numbers exactly."""
 
 from __future__ import annotations
 
@@ -19,21 +19,22 @@ from partitions.tools.tables.formats.arrow_types import (
 )
 
 EXACT_MAX: Final = 2**53
-"""A double holds every integer up to this one."""
+"""A double holds every integer up to this value exactly."""
 _LARGE: Final = tagged(pa.int64(), TypeTag.LARGE)
 _ZEROS_MAX: Final = 18
-"""Zeros at the end count for the scale up to this place. More would leave few whole digits."""
+"""Trailing zeros count towards a decimal's scale only up to this many places. More would leave few
+digits before the point."""
 _EXACT: Final = Context(MAX_PREC, Emin=MIN_EMIN, Emax=MAX_EMAX)
 
 
 def is_number(kind: pa.DataType) -> bool:
-    """Whether all values of the type are numbers."""
+    """Return whether an Arrow type holds numbers, including those that are kept as text."""
     ways = types.is_integer, types.is_floating, types.is_decimal
     return tag_of(kind) is TypeTag.NUMBER or any(is_kind(bare(kind)) for is_kind in ways)
 
 
 def of_integers(integers: list[int]) -> pa.DataType:
-    """The type for integers that have no schema."""
+    """Return the Arrow type for JSON integers without a schema: int64, decimal, or else text."""
     largest = max(*integers, ~min(integers))
     if largest < 2**63:
         return pa.int64() if largest < EXACT_MAX else _LARGE
@@ -41,7 +42,10 @@ def of_integers(integers: list[int]) -> pa.DataType:
 
 
 def of_decimals(numbers: Iterable[Decimal], scale: int) -> pa.DataType:
-    """The type for decimals whose schema allows more digits than SQL has, with this scale."""
+    """Return a type that fits these decimals, whose schema allows more digits than SQL has.
+
+    `scale` is the scale that the schema declares.
+    """
     whole, scale = 1, min(scale, _ZEROS_MAX)
     for number in numbers:
         if not number.is_finite():
@@ -52,7 +56,7 @@ def of_decimals(numbers: Iterable[Decimal], scale: int) -> pa.DataType:
 
 
 def shortest(number: Decimal) -> Decimal:
-    """The same number without zeros at its end."""
+    """Return a decimal without its trailing zeros, and without rounding it."""
     return number.normalize(_EXACT)
 
 
@@ -67,7 +71,7 @@ def _measured(whole: int, scale: int) -> pa.DataType:
 
 
 def merged(one: pa.DataType, other: pa.DataType) -> pa.DataType:
-    """A type for two different types of numbers."""
+    """Return an Arrow type that holds the values of two different numeric types."""
     tags, both = {tag_of(one), tag_of(other)}, (bare(one), bare(other))
     if TypeTag.NUMBER in tags:
         return NUMBER

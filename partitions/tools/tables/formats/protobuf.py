@@ -1,8 +1,9 @@
-"""Protobuf messages as Arrow arrays.
+"""Decodes Protobuf messages into Arrow arrays.
 
 Google's library parses a whole batch as one repeated field, and serializes it again. That finds
-damage and unknown fields, and resolves fields that occur twice. ptars turns only these clean bytes
-into columns, by a plain copy of the schema, without recursion, enums, maps or well-known types.
+damage and unknown fields, and resolves fields that occur twice. The library ptars then turns these
+clean bytes into columns. It uses a *plain copy* of the schema, without recursion, enums, maps or
+well-known types.
 """
 
 from __future__ import annotations
@@ -47,7 +48,7 @@ from partitions.tools.tables.formats.selection import Selection, is_selected
 from partitions.tools.tables.formats.steps import SAME, ConversionStep
 
 Finish = Callable[[pa.Array], pa.Array]
-"""Turns a column of the plain copy into the one that the decoder gives."""
+"""Such a function turns a column that ptars read with the simplified schema into its final form."""
 _OPTIONAL: Final = Field.LABEL_OPTIONAL
 _SCALARS: Final = {
     Field.TYPE_BOOL: Shape(VARINT, pa.bool_()),
@@ -69,10 +70,10 @@ _SCALARS: Final = {
 
 
 class ProtobufDecoder:
-    """Decodes the messages of one descriptor. A message inside itself is JSON.
+    """Decodes one Protobuf message type into Arrow arrays. A message nested in itself becomes JSON.
 
-    Absent fields are null and enums are numbers until the step of `resolution`, because the newest
-    version decides what they mean.
+    Absent fields stay null, and enums stay numbers, until the step from `resolution` is applied,
+    because the newest schema version decides what they mean.
     """
 
     def __init__(self, descriptor: Any) -> None:
@@ -82,7 +83,10 @@ class ProtobufDecoder:
         self.shape = replace(self._copy(None).shape, names=(self._name,))
 
     def type_of(self, values: pa.BinaryArray, selection: Selection = None) -> pa.DataType:
-        """All fields are looked at if they can be, since another version may rename them."""
+        """Return the Arrow type that holds these messages.
+
+        Unselected fields are examined too if they decode, since another version may rename them.
+        """
         try:
             return observed(self._array(values, None))
         except MISFITS:
@@ -101,7 +105,7 @@ class ProtobufDecoder:
         return converted(step.apply(self._array(values, step.inputs())), wanted, selection)
 
     def _array(self, values: pa.BinaryArray, names: frozenset[str] | None) -> pa.Array:
-        """With `names`, the other fields of the message get no column."""
+        """Decode messages into an array. With `names`, all other top-level fields are left out."""
         try:
             batch = self._batch_class.FromString(_as_repeated_field(values))
             clean = batch.SerializeToString()
@@ -126,7 +130,10 @@ def _batch_of(descriptor: Any) -> Any:
 
 
 def _as_repeated_field(values: pa.BinaryArray) -> bytes:
-    """Each value follows the tag of field 1, and its size as a varint of five bytes."""
+    """Join serialized messages into one repeated field, so that they can be parsed in one call.
+
+    Each message gets the tag of field 1, and its size as a varint of five bytes.
+    """
     if not len(values):
         return b""
     sizes = pc.binary_length(values).to_numpy()
@@ -138,7 +145,8 @@ def _as_repeated_field(values: pa.BinaryArray) -> bytes:
 
 
 class _PlainCopy:
-    """A proto2 file that reads the same bytes, and in which every absent field is null."""
+    """A simplified proto2 copy of a schema, for ptars: the same bytes, but absent fields are
+    null."""
 
     def __init__(self, descriptor: Any, names: frozenset[str] | None) -> None:
         self._file, self._count = FileDescriptorProto(name="plain.proto"), FieldCount()
@@ -156,7 +164,8 @@ class _PlainCopy:
     def _message(
         self, descriptor: Any, user: Field, outer: tuple[Any, ...]
     ) -> tuple[Shape, Finish]:
-        """Copy a message, and make it the type of the field `user`."""
+        """Add a simplified copy of a message to the file, and make it the type of the field
+        `user`."""
         if _is_json(descriptor, outer):
             user.type = Field.TYPE_BYTES
             kind = MIXED if descriptor.full_name == "google.protobuf.Value" else JSON_TEXT
@@ -275,7 +284,10 @@ def _repeated(is_map: bool, finish: Finish, array: pa.ListArray) -> pa.Array:
 
 
 def _times(kind: Callable[[str], pa.DataType], struct: pa.StructArray) -> pa.Array:
-    """64 bits of nanoseconds reach 292 years. Beyond that, the unit is the microsecond."""
+    """Convert Protobuf's Timestamp or Duration to nanoseconds, or to microseconds on overflow.
+
+    64 bits of nanoseconds only reach 292 years.
+    """
     seconds, nanos = struct.flatten()
     try:
         return pc.add_checked(pc.multiply_checked(seconds, 10**9), nanos).view(kind("ns"))

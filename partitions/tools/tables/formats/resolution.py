@@ -1,11 +1,13 @@
-"""Matches the parts of several versions of a schema, by the rules of Avro and of Protobuf.
+"""Matches the fields of several versions of a schema, by the rules of Avro and of Protobuf.
 
-Each version is read as the newest written one would read it: by aliases, defaults, unions and
-promotions in Avro, and by field numbers in Protobuf. Unlike such a reader, the table keeps what
-only older versions have, and every name that a field has had.
+A version is *written* if the sample has a record of it. Each version is read as the newest written
+one would read it: by aliases, defaults, unions and promotions in Avro, and by field numbers in
+Protobuf. Unlike such a reader, the table keeps the fields that only older versions have, and every
+name that a field has had.
 
-All versions are walked together, one place of the schema at a time. The result is a step for each,
-after which equal names mean the same thing. Wider numbers and times are left to `merging`.
+All versions are walked together, one position in the schema at a time. The result is a
+`ConversionStep` for each version, after which equal names mean the same thing. Widening numbers and
+times is left to `merging`.
 """
 
 from __future__ import annotations
@@ -37,7 +39,8 @@ from partitions.tools.tables.formats.steps import (
 )
 
 VARINT: Final = "varint"
-"""Protobuf's integers, booleans and enums are all of this kind."""
+"""Protobuf's varint integers, booleans and enums share this `Shape.kind`, as they share an
+encoding."""
 _NESTED: Final = ("record", "array", "map")
 _PROMOTIONS: Final = {
     "int": ("long", "float", "double"),
@@ -50,15 +53,18 @@ _PROMOTIONS: Final = {
 
 @dataclass(frozen=True, eq=False)
 class Shape:
-    """A type of Avro or Protobuf. `kind` is Avro's name for it, or Protobuf's encoding."""
+    """The structure of an Avro or Protobuf type, for matching it across schema versions.
+
+    `kind` is Avro's name for the type, or Protobuf's wire encoding.
+    """
 
     kind: str
     type: pa.DataType = field(default_factory=pa.null)
-    """The type in which the decoder gives its values."""
+    """The decoder produces the type's values in this Arrow type."""
     names: tuple[str, ...] = ()
-    """Its full name, and then its aliases."""
+    """A named type has its full name here, followed by its aliases."""
     fields: tuple[VersionField, ...] = ()
-    """The fields of a record, or the branches of a union other than null."""
+    """These are the fields of a record, or the branches of a union other than null."""
     item: Shape | None = None
     symbols: tuple[str, ...] = ()
     default_symbol: str | None = None
@@ -66,7 +72,7 @@ class Shape:
 
     @property
     def label(self) -> str:
-        """What tells it from the other branches of a union."""
+        """Return the name that identifies this type among the branches of a union."""
         return self.names[0] if self.names else self.kind
 
     @cached_property
@@ -80,18 +86,22 @@ class Shape:
 
 @dataclass(frozen=True, eq=False)
 class VersionField:
-    """A field of a record or a message. Only those of Protobuf have a number."""
+    """A field of an Avro record or a Protobuf message. Only Protobuf's fields have a number."""
 
     name: str
     shape: Shape
     aliases: tuple[str, ...] = ()
     number: int | None = None
     default: pa.Array | None = None
-    """Its one element is the value that a reader gives if a record lacks the field."""
+    """This array has one element: the value that a reader uses if a record lacks the field."""
 
 
 class VersionPart(NamedTuple):
-    """One version at one place. Only versions of the same `family` read each other."""
+    """The type that one schema version has at one position in the schema.
+
+    Only versions of the same `family` (event type) are resolved against each other. `is_written`
+    tells whether the sample has a record of the version.
+    """
 
     shape: Shape
     family: Hashable
@@ -99,7 +109,11 @@ class VersionPart(NamedTuple):
 
 
 def resolve(parts: Sequence[VersionPart]) -> list[ConversionStep]:
-    """A step for each part. The written ones come first, and of each kind the newest."""
+    """Return, for each schema version in `parts`, the step that gives its values the common form.
+
+    `parts` must list the versions with sampled records first, and each of the two sets newest
+    first.
+    """
     if parts and not parts[0].is_written:
         parts = [each._replace(is_written=True) for each in parts]
     if any(each.is_written and each.shape.kind == "union" for each in parts):
@@ -117,7 +131,8 @@ def resolve(parts: Sequence[VersionPart]) -> list[ConversionStep]:
 
 
 def connected(groups: Iterable[Iterable[Hashable]]) -> dict[Hashable, int]:
-    """A number for each member of the groups, which is the same wherever groups overlap."""
+    """Number the members of `groups`, so that groups that overlap, even indirectly, share a
+    number."""
     sets: dict[Hashable, set[Hashable]] = {}
     for group in groups:
         members = {other for each in group for other in sets.get(each, [each])}
@@ -155,7 +170,8 @@ def _records(parts: Sequence[VersionPart]) -> list[ConversionStep]:
 
 
 def _in_order(step: Fields, record: Shape) -> ConversionStep:
-    """A version's own names come first, as it lists them."""
+    """Order a step's output so that the version's own fields come first, in their declared
+    order."""
     own = {name: step.sources[name] for name in record.by_name if name in step.sources}
     return replace(step, sources=own | step.sources)
 
@@ -163,7 +179,11 @@ def _in_order(step: Fields, record: Shape) -> ConversionStep:
 def _fields(
     sources: Sequence[tuple[VersionPart, VersionField, VersionField]],
 ) -> list[ConversionStep]:
-    """The steps for the fields of one column. Each comes with the field that reads it."""
+    """Return the conversion step for each version's field that feeds one column.
+
+    Each source is a version, its own field, and the newest version's field, which acts as the
+    reader.
+    """
     parts, before = [], []
     for part, own, reader in sources:
         shape, step = own.shape, SAME
@@ -178,7 +198,8 @@ def _fields(
 
 
 def _when_absent(own: VersionField, reader: VersionField) -> pa.Scalar | None:
-    """A message of Protobuf can lack any field, and the reader says what that means."""
+    """Return the value for a Protobuf field that a message omits: the reader's default if it
+    fits."""
     if own.shape.kind in _NESTED:
         return None
     if own.shape.kind == reader.shape.kind:
@@ -188,7 +209,7 @@ def _when_absent(own: VersionField, reader: VersionField) -> pa.Scalar | None:
 
 
 class _Versions:
-    """The versions of one record, in the order of `resolve`."""
+    """Matches fields across the versions of one record type, given in the order of `resolve`."""
 
     def __init__(self, parts: Sequence[VersionPart]) -> None:
         self._parts = parts
@@ -197,7 +218,8 @@ class _Versions:
         self._written_lineages = _lineages([each for each in parts if each.is_written])
 
     def columns(self) -> dict[str, list[VersionField | None]]:
-        """For each name that a field has had, the field of each version that has its values."""
+        """Map each name that a field has had to the field of each version that feeds it, or
+        None."""
         named: dict[str, tuple[VersionPart, VersionField]] = {}
         for part in self._parts:
             for each in part.shape.fields:
@@ -242,7 +264,7 @@ class _Versions:
 
 
 def _lineages(parts: Sequence[VersionPart]) -> dict[Hashable, int]:
-    """The names that aliases link have the same number."""
+    """Number Avro field names, so that names that are linked by aliases share a number."""
     return connected((x.name, *x.aliases) for part in parts for x in part.shape.fields if x.aliases)
 
 
@@ -260,7 +282,10 @@ def _collections(parts: Sequence[VersionPart]) -> list[ConversionStep]:
 
 
 def _unions(parts: Sequence[VersionPart]) -> list[ConversionStep]:
-    """The result has the newest version's branches, and those of older ones that it cannot read."""
+    """Return the steps that convert each version's value into one common union.
+
+    That union has the newest version's branches, and the older ones that these cannot read.
+    """
     targets: dict[str, VersionPart] = {}
     members: dict[str, list[tuple[int, Shape]]] = defaultdict(list)
     for index, part in enumerate(parts):
@@ -295,7 +320,10 @@ def _branches(shape: Shape) -> list[Shape]:
 
 
 def _reading_branch(own: Shape, newer: Mapping[str, Shape]) -> str | None:
-    """Avro prefers the same name, then an alias or another namespace, and then a promotion."""
+    """Return the label of the newer union's branch that reads the type `own`, or None.
+
+    Avro prefers the same name, then an alias or another namespace, and then a promotion.
+    """
     if own.label in newer:
         return own.label
     if not own.names:
@@ -308,7 +336,7 @@ def _reading_branch(own: Shape, newer: Mapping[str, Shape]) -> str | None:
 
 
 def short_name(name: str) -> str:
-    """A name without its namespace."""
+    """Return an Avro name without its namespace."""
     return name.rpartition(".")[2]
 
 
@@ -339,7 +367,7 @@ def _leaf(own: Shape, reader: Shape) -> ConversionStep:
 
 
 def _holds(one: pa.DataType, other: pa.DataType) -> bool:
-    """Whether one type of integers has all values of the other."""
+    """Return whether the integer type `one` holds every value of the integer type `other`."""
     is_wider = one.bit_width > other.bit_width
     keeps_sign = types.is_signed_integer(one) or types.is_unsigned_integer(other)
     return bool(one == other or (is_wider and keeps_sign))

@@ -1,4 +1,4 @@
-"""The fields that a query uses, so that the others need not be decoded."""
+"""Describes the fields that a query uses, so that the others need not be decoded."""
 
 from __future__ import annotations
 
@@ -10,14 +10,15 @@ import pyarrow as pa
 from partitions.tools.tables.formats.arrow_types import Path, folded
 
 Selection: TypeAlias = "dict[str, Selection] | None"
-"""None is a whole value. Otherwise it has what is used of each field, by its `folded` name.
+"""None selects a whole value. A dict maps each selected field's name, in lower case, to the
+selection within that field.
 
 It also has each name as the query spells it, since a record may have a field of just that name.
 """
 
 
 def selection_of(paths: Iterable[Path]) -> Selection:
-    """The whole of each field that one of the paths leads to."""
+    """Return the selection of the fields at these paths. An empty path selects the whole value."""
     rests: dict[str, list[Path]] = {}
     spellings = set()
     for path in paths:
@@ -30,17 +31,17 @@ def selection_of(paths: Iterable[Path]) -> Selection:
 
 
 def is_selected(selection: Selection, name: str) -> bool:
-    """Whether any part of this field is used."""
+    """Return whether the selection includes any part of the field `name`."""
     return selection is None or folded(name) in selection
 
 
 def within(selection: Selection, name: str) -> Selection:
-    """What is used of a field that is selected."""
+    """Return the selection within the field `name`, which must itself be selected."""
     return None if selection is None else selection[folded(name)]
 
 
 def selected(kind: pa.DataType, selection: Selection) -> pa.DataType:
-    """The type without the other fields. Only structs have parts."""
+    """Return an Arrow type without its unselected struct fields. Lists and maps stay whole."""
     if selection is None or not pa.types.is_struct(kind):
         return kind
     used = (each for each in kind if is_selected(selection, each.name))

@@ -1,6 +1,6 @@
-"""The changes that turn the values of one version of a schema into those of the table.
+"""Defines the steps that convert the values of one schema version into the table's form.
 
-`resolution` chooses them. They are data, so two of them can be compared.
+`resolution` chooses the steps. They are plain data, so two of them can be compared.
 """
 
 from __future__ import annotations
@@ -28,22 +28,25 @@ from partitions.tools.tables.formats.selection import Selection, is_selected
 
 @dataclass(frozen=True)
 class ConversionStep:
-    """This base class changes nothing."""
+    """Converts an Arrow array of one schema version towards the table's form.
+
+    This base class changes nothing.
+    """
 
     def type(self, kind: pa.DataType) -> pa.DataType:
-        """The type of the results for values of this type."""
+        """Return the Arrow type that `apply` produces for an input of the type `kind`."""
         return kind
 
     def apply(self, array: pa.Array) -> pa.Array:
-        """One result for each value."""
+        """Return the converted array, with one element for each element of `array`."""
         return array
 
     def only(self, selection: Selection) -> ConversionStep:
-        """A step whose results need to have only the selected fields."""
+        """Return a version of this step that may omit the fields outside `selection`."""
         return self
 
     def inputs(self) -> frozenset[str] | None:
-        """The fields of the values that it uses. None is all."""
+        """Return the names of the input fields that this step reads, or None if it reads all."""
         return None
 
 
@@ -52,7 +55,7 @@ SAME: Final = ConversionStep()
 
 @dataclass(frozen=True)
 class Ignore(ConversionStep):
-    """It stands for a part of an unwritten version that contradicts the written ones."""
+    """Discards a type of an unsampled schema version that conflicts with the sampled versions."""
 
     def type(self, kind: pa.DataType) -> pa.DataType:
         return pa.null()
@@ -60,7 +63,7 @@ class Ignore(ConversionStep):
 
 @dataclass(frozen=True)
 class Chain(ConversionStep):
-    """Takes one step after another."""
+    """Applies the step `first`, and then the step `second` to its result."""
 
     first: ConversionStep
     second: ConversionStep
@@ -73,16 +76,17 @@ class Chain(ConversionStep):
 
 
 def chain(first: ConversionStep, second: ConversionStep) -> ConversionStep:
-    """Both steps, in a form that equals every other way to write them."""
+    """Combine two steps into one, omitting a step that does nothing, so that results compare
+    equal."""
     return second if first == SAME else first if second == SAME else Chain(first, second)
 
 
 @dataclass(frozen=True)
 class Fields(ConversionStep):
-    """Makes a record of the fields of another, and of defaults."""
+    """Builds a struct from the renamed and converted fields of another, and from default values."""
 
     sources: dict[str, tuple[str, ConversionStep]]
-    """For each field of the result, it has the field to read, and what is done to that."""
+    """This maps each output field to the input field that it comes from, and the step to apply."""
     defaults: dict[str, pa.Array]
 
     def type(self, kind: pa.DataType) -> pa.DataType:
@@ -107,7 +111,7 @@ class Fields(ConversionStep):
 
 @dataclass(frozen=True)
 class AsField(ConversionStep):
-    """Puts each value into a record, which is null if the value is."""
+    """Wraps each value in a struct with the one field `name`. A null value gives a null struct."""
 
     name: str
 
@@ -120,10 +124,11 @@ class AsField(ConversionStep):
 
 @dataclass(frozen=True)
 class Branches(ConversionStep):
-    """Turns a union into another one, or with `is_single` into the value of its only branch."""
+    """Converts an Avro union into another, or with `is_single` into the value of its only
+    branch."""
 
     sources: dict[str, tuple[tuple[str, ConversionStep], ...]]
-    """For each branch of the result, it has those that are read as it."""
+    """This maps each output branch to the input branches that feed it, each with its step."""
     is_single: bool
 
     def type(self, kind: pa.DataType) -> pa.DataType:
@@ -152,7 +157,7 @@ def _either(one: pa.Array, other: pa.Array) -> pa.Array:
 
 @dataclass(frozen=True)
 class ItemsStep(ConversionStep):
-    """Changes the items of a list, or the values of a map."""
+    """Applies `step` to the items of a list, or to the values of a map."""
 
     step: ConversionStep
 
@@ -169,7 +174,7 @@ class ItemsStep(ConversionStep):
 
 @dataclass(frozen=True)
 class AsList(ConversionStep):
-    """Makes a list of each value, which is empty for null."""
+    """Wraps each value in a list, for a field that became repeated. Null gives an empty list."""
 
     def type(self, kind: pa.DataType) -> pa.DataType:
         return pa.list_(kind)
@@ -181,7 +186,7 @@ class AsList(ConversionStep):
 
 @dataclass(frozen=True)
 class Fill(ConversionStep):
-    """Gives a default where a value is absent."""
+    """Replaces each null with `default`, for a Protobuf field that a message omits."""
 
     default: pa.Scalar
 
@@ -191,7 +196,7 @@ class Fill(ConversionStep):
 
 @dataclass(frozen=True)
 class Retype(ConversionStep):
-    """Reads the same number or bytes as another type, or fails if that would change them."""
+    """Reinterprets numbers or bytes as the type `kind`, and fails if that would change a value."""
 
     kind: pa.DataType
 
@@ -199,17 +204,20 @@ class Retype(ConversionStep):
         return self.kind
 
     def apply(self, array: pa.Array) -> pa.Array:
-        """Bytes become text only at the end, because the user may have asked for bytes."""
+        """Convert the array, but leave bytes until the final cast, as the user may want bytes."""
         return array if pa.types.is_binary(array.type) else converted(array, self.kind)
 
 
 @dataclass(frozen=True)
 class KeepInteger(ConversionStep):
-    """Changes nothing, where Protobuf would wrap integers that its newest type cannot hold."""
+    """Leaves integers unchanged where a Protobuf reader would wrap them to fit its newer type.
+
+    The step only exists so that `kept_integers` can find the field for a warning.
+    """
 
 
 def kept_integers(step: ConversionStep, path: Path = ()) -> Iterator[Path]:
-    """The places in the step's results that KeepInteger gives."""
+    """Yield the paths of the integer fields in a step's output that a `KeepInteger` step marks."""
     if isinstance(step, KeepInteger):
         yield path
     elif isinstance(step, ItemsStep):
@@ -224,7 +232,8 @@ def kept_integers(step: ConversionStep, path: Path = ()) -> Iterator[Path]:
 
 @dataclass(frozen=True)
 class Symbols(ConversionStep):
-    """Replaces an enum's numbers or symbols. A number without a name is given in digits."""
+    """Maps an enum's numbers or old symbols to names. A number without a name becomes its
+    digits."""
 
     names: dict[int, str] | dict[str, str]
 

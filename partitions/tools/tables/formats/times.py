@@ -1,4 +1,7 @@
-"""Which unit holds some times. Nanoseconds reach only 292 years, and Go writes the year 1."""
+"""Chooses the unit of a time column, so that it holds all values.
+
+Nanoseconds only reach 292 years from 1970, but Go programs write the year 1 for an unset time.
+"""
 
 from __future__ import annotations
 
@@ -13,11 +16,12 @@ from partitions.tools.tables.formats.arrow_types import MIXED, TypeTag, bare, ta
 
 _NANOSECONDS: Final = {"s": 10**9, "ms": 10**6, "us": 10**3, "ns": 1}
 _SURELY_MICROSECONDS: Final = range(10**14, 25 * 10**16)
-"""These are the years 1973 to 9892. As milliseconds, they would be after the year 5000."""
+"""As microseconds, these numbers are the years 1973 to 9892. As milliseconds, they would be after
+the year 5000."""
 
 
 def has_unit(kind: pa.DataType) -> bool:
-    """Whether it is a timestamp, a duration or a time of day."""
+    """Return whether an Arrow type is a timestamp, a duration or a time of day."""
     return any(way(bare(kind)) for way in (types.is_timestamp, types.is_duration, types.is_time))
 
 
@@ -28,19 +32,22 @@ def _with_unit(kind: pa.DataType, unit: str) -> pa.DataType:
 
 
 def cut(kind: pa.DataType) -> pa.DataType:
-    """The same kind of time in microseconds, for values that have further digits."""
+    """Return a time type in microseconds, tagged to show that finer digits are dropped."""
     return tagged(_with_unit(bare(kind), "us"), TypeTag.CUT)
 
 
 def for_duckdb(kind: pa.DataType) -> pa.DataType:
-    """DuckDB's intervals have microseconds, and it would cut finer durations silently."""
+    """Return microseconds in place of a nanosecond duration, which DuckDB would truncate silently.
+
+    The type is tagged if digits are lost. Other types are returned unchanged.
+    """
     if not types.is_duration(bare(kind)) or bare(kind).unit != "ns":
         return kind
     return cut(kind) if tag_of(kind) is TypeTag.FINE else pa.duration("us")
 
 
 def observed(array: pa.Array) -> pa.DataType:
-    """The type of these timestamps or durations, marked if only some units can hold them."""
+    """Return the type of these timestamps or durations, tagged if only some units can hold them."""
     kind, counts = array.type, array.view(pa.int64())
     if array.null_count == len(array):
         return kind
@@ -52,7 +59,10 @@ def observed(array: pa.Array) -> pa.DataType:
 
 
 def merged(one: pa.DataType, other: pa.DataType) -> pa.DataType:
-    """The finer unit. Where no unit holds the values of both, it is the microsecond."""
+    """Return the finer of two time types, or microseconds if no unit holds the values of both.
+
+    Times of different kinds or time zones give JSON.
+    """
     tags, both = {tag_of(one), tag_of(other)}, (bare(one), bare(other))
     if _with_unit(both[0], "us") != _with_unit(both[1], "us"):
         return MIXED
@@ -65,8 +75,10 @@ def merged(one: pa.DataType, other: pa.DataType) -> pa.DataType:
 
 
 def parsed(texts: pa.StringArray, zone: str | None) -> pa.Array:
-    """Times of RFC 3339, which allows any number of digits: in microseconds if that is exact,
-    otherwise in nanoseconds, and otherwise cut."""
+    """Parse RFC 3339 timestamps, which may have any number of fractional digits.
+
+    The unit is microseconds if that is exact, else nanoseconds, and else truncated microseconds.
+    """
     micros = pa.timestamp("us", zone)
     try:
         return texts.cast(micros)
@@ -81,7 +93,8 @@ def parsed(texts: pa.StringArray, zone: str | None) -> pa.Array:
 
 
 def require_microseconds(number: object, location: str) -> None:
-    """SQL's `timestamp` takes a number only if no other unit makes sense for it."""
+    """Raise InvalidData unless a number for SQL's `timestamp` can only mean microseconds, or is
+    0."""
     if number and not (isinstance(number, int) and abs(number) in _SURELY_MICROSECONDS):
         raise InvalidData(
             f"{location} is {number!s:.40}, and SQL's `timestamp` does not say what that counts. "
