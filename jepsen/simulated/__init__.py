@@ -1,15 +1,23 @@
-"""Simulated runs: real brokers on a virtual network, clock and disk (`partitions.testing`).
+"""Runs Jepsen tests against real brokers on a virtual network, clock and disk
+(`partitions.testing`).
 
     quorate jepsen simulate --scenario storm --seeds 100
 
 Workloads, checkers and histories are those of live runs, and so are most faults. Everything that
 could differ between two runs depends on the seed, so runs are reproducible to the byte.
 
-Start reading at `run`. `schedule` says when faults happen, `faults` has those that need a
-simulation, and `system` applies them to the brokers. `client` and `member` replace client
-libraries; the other clients are those of live runs, over `network`. `tiering` adds an object store.
-`operator` administers the cluster, and `mistakes` has what an operator can do wrong. `health`
-compares what leaders say about their replicas with the truth. `swarm` mixes all of it.
+- Start reading at `run`, which is one run of a `plan`. `context` is its shared state, and `runner`
+  gives its verdict. `sweep` runs many seeds, `shrinking` removes the faults that a failure does not
+  need, and `stored_runs` saves a run.
+- `scenarios` names the schedules of faults, `schedule` says when faults happen, and `scripts` has
+  exact sequences of them. `faults` and `starts` have the faults that need a simulation, and
+  `system` applies them to the brokers.
+- `client`, `member` and `transactions` replace client libraries. The other clients are those of
+  live runs, over `partitions.testing.network`.
+- `background_tasks`, `rejoining`, `delays`, `store` and `tiering` add activity during the faults.
+  `operator` administers the cluster, and `mistakes` has what an operator can do wrong.
+- `health` compares what leaders report about their replicas with the truth.
+- The folder `swarm` mixes all of it, as `draw` chooses for each seed.
 """
 
 from __future__ import annotations

@@ -1,5 +1,5 @@
-"""Background tasks of scenarios: delete records, move partitions, pause clients, check the visible
-leaders."""
+"""Tasks that scenarios run beside their faults: they delete records, move partitions, pause
+clients, or check the leaders that clients see."""
 
 from __future__ import annotations
 
@@ -24,7 +24,8 @@ LOOK_S: Final = 0.3
 
 
 async def rest(context: SimulatedContext, random: Random) -> None:
-    """Pause all clients: restarted brokers must be able to rejoin hibernating groups."""
+    """Pause all clients after a second, to test that restarted brokers can rejoin idle, hibernating
+    Raft groups."""
     await context.pause(1)
     context.resting = True
 
@@ -51,7 +52,8 @@ async def trim(context: SimulatedContext, random: Random) -> None:
 async def try_move(
     context: SimulatedContext, client: SimClient, topic: str, partition: int, nodes: list[int]
 ) -> None:
-    """Ask for a move. The controller may only refuse it in a run that fills a disk."""
+    """Request a partition's reassignment. A refusal fails the run, unless it is for lack of space
+    in a run that fills a disk."""
     try:
         await client.reassign(topic, partition, nodes)
     except ClientError as error:
@@ -70,7 +72,7 @@ async def reassign(context: SimulatedContext, random: Random) -> None:
 
 
 async def change_voters(context: SimulatedContext, random: Random) -> None:
-    """Give and take votes in the metadata quorum all the time."""
+    """Keep adding and removing voters of the metadata quorum until the faults end."""
     client = context.cluster.client()
     while not context.healed:
         await context.pause(random.uniform(0, 0.5))
@@ -88,7 +90,8 @@ async def reach_healed(context: SimulatedContext, random: Random) -> None:
 
 
 async def reach_always(context: SimulatedContext, random: Random) -> None:
-    """Check also that clients are told of the serving leaders while one link is cut."""
+    """Check that the cluster recovers soon after each heal, and that clients learn the serving
+    leaders even while one link is cut."""
     healed = context.cluster.spawn(reach_healed(context, random))
     while not context.healed:
         await context.pause(LOOK_S)
@@ -98,7 +101,7 @@ async def reach_always(context: SimulatedContext, random: Random) -> None:
 
 
 async def _unless_disturbed(context: SimulatedContext, check: Coroutine[Any, Any, None]) -> None:
-    """Ignore errors if a fault has begun or ended during the check."""
+    """Run a check, and ignore its Violation if a fault began or ended meanwhile."""
     before_us = context.changed_us
     try:
         await check

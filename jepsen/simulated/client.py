@@ -19,27 +19,32 @@ TOPIC: Final = "words"
 PARTITIONS: Final = 6
 """One partition for each key of the workload `queue`."""
 PARTITION_OF_KEY: Final = {key: (TOPIC, key) for key in range(PARTITIONS)}
+"""The workload `queue` has one partition for each of its keys."""
 SEND_US: Final = 5_000_000
 POLL_US: Final = 1_000_000
 WAIT_MS: Final = 50
 """How long a fetch waits for records."""
 DIGITS_MAX: Final = 20
 FETCHES_MAX: Final = 20
-"""Fetches per poll: segments may be so small that each batch needs its own fetch."""
+"""A poll fetches up to this many times, because segments may be so small that each batch needs its
+own fetch."""
 IN_FLIGHT_MAX: Final = 5
-"""Batches in flight. Brokers only remember this many for duplicate detection."""
+"""A producer has at most this many batches in flight, because brokers remember no more for
+duplicate detection."""
 ONCE_US: Final = 1
-"""A timeout that prevents retries, for producers that are not idempotent."""
+"""This timeout is too short for a retry. Producers that are not idempotent use it."""
 
 
 def raise_refusal(error: ClientError) -> None:
-    """A client may give up during faults, but a refusal is an anomaly, and ends the run."""
+    """Raise `error` unless it is retriable. A client may give up during faults, but a refusal is an
+    anomaly that fails the run."""
     if not error.retriable:
         raise error
 
 
 class QueueClient:
-    """See `AsyncClient`."""
+    """The simulated client of the workload `queue`, which sends and polls records. It implements
+    `AsyncClient`."""
 
     def __init__(
         self, cluster: SimCluster, number: int, padding_bytes_max: int, former: QueueClient | None
@@ -74,7 +79,8 @@ class QueueClient:
         return [self._producer.address, self._reader.address]
 
     async def invoke(self, f: str, value: Any) -> Any:
-        """Execute an operation. Raises Failed and Unknown."""
+        """Execute one operation of the workload. Raise Failed if it had no effect, and Unknown if
+        its outcome is unknown."""
         if f == "assign":
             self._keys = value
             return value

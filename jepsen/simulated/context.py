@@ -19,15 +19,17 @@ from partitions.testing.network import US
 
 
 class ClientPool(NamedTuple):
-    """The clients of a run."""
+    """How many clients a workload has in a simulation, how fast they work, and which broker
+    settings they need."""
 
     size: int
     rate: float = 200.0
     """Operations per second of all clients together, if they completed immediately."""
     calm_s: float = 0.0
-    """Additional time after the last fault, so that there is enough to check."""
+    """The clients keep working for this long after the last fault, so that there is enough to
+    check."""
     settings: Mapping[str, str] = MappingProxyType({})
-    """Settings of the brokers."""
+    """These clients need the brokers to have these settings."""
 
 
 CLIENT_POOLS: Final = {
@@ -40,14 +42,14 @@ CLIENT_POOLS: Final = {
     "delay": ClientPool(9, 150.0, calm_s=1),
     "table": ClientPool(5, calm_s=1, settings={"log.cleaner.backoff.ms": "300"}),
 }
-"""By kind of client."""
+"""This gives the number and rate of clients for each kind of client that can be simulated."""
 LOOK_S: Final = 0.05
 FATAL: Final = {"disk-error": errno.EIO, "disk-full": errno.ENOSPC, "file-modes": errno.EACCES}
-"""The faults that may end a broker, and the error that it then names."""
+"""These faults may make a broker exit, and its reason must then name this errno."""
 
 
 class SimulatedContext(RunContext):
-    """The state of one run."""
+    """The cluster, the history and the active faults of one workload in a simulated run."""
 
     def __init__(self, system: SimSystem, workload: Workload, pool: ClientPool) -> None:
         self.history: list[Op] = []
@@ -55,26 +57,28 @@ class SimulatedContext(RunContext):
         super().__init__(workload, pool.rate / pool.size, self.history.append)
         self.cluster = system.cluster
         self.resting = False
-        """Clients are paused, so that idle groups hibernate."""
+        """While this is True the clients pause, so that idle Raft groups hibernate."""
         self.in_force: dict[int, str] = {}
-        """The current faults by their number in the schedule."""
+        """This has the names of the active faults, by their number in the schedule."""
         self.planned: frozenset[str] = frozenset()
-        """The faults of the whole schedule, with their variants."""
+        """These are the names of all faults in the run's schedule, with their variants."""
         self.beside: list[SimulatedContext] = []
-        """The contexts of further workloads. Their histories get the same faults."""
+        """These are the contexts of the other workloads in the same run. Faults are recorded in
+        their histories too."""
         self.replicas_min = 1
-        """The fewest replicas and voters: with three, any one directory may be lost."""
+        """Operators keep at least this many replicas and voters. With three, any one data directory
+        may be lost."""
         self.usable = list(self.cluster.brokers)
-        """The brokers that may be given something."""
+        """Operators may give replicas and votes only to these brokers."""
         self.figures: dict[str, Any] = {}
-        """What a background task adds to the verdict."""
+        """Background tasks put their counts here, and the run's verdict reports them."""
         self.changed_us = 0
         """The time at which the last fault began or ended."""
         self._system = system
         self._began_us = 0
 
     def begin(self) -> None:
-        """Start the history."""
+        """Record the start of the run in the history, whose times count from now."""
         for each in (self, *self.beside):
             each._began_us = each.changed_us = self.now_us()
         self.record(INFO, NEMESIS, (RUN, None))
@@ -110,8 +114,8 @@ class SimulatedContext(RunContext):
         return any(name.partition(":")[0] in kinds for name in self.planned)
 
     def check_processes(self) -> None:
-        """Raises Violation if a broker has ended itself, and no fault excuses that, or if a group
-        has refused a message."""
+        """Raise Violation if a Raft group has refused a peer's message, or if a broker has exited
+        and no planned fault explains it."""
         for address, fault in self.cluster.world.bad_messages[:1]:
             raise Violation("PeerFault", f"at address {address}: {fault}")
         excuses = [os.strerror(code) for kind, code in FATAL.items() if self.has_planned(kind)]

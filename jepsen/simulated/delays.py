@@ -26,9 +26,10 @@ REPLICAS: Final = 3
 
 
 def steps(random: Random) -> Iterator[ScheduledFault]:
-    """Leaders are deposed while clocks are wrong. A clock that drifts jumps back at the heal.
+    """Yield faults that depose the leaders of a delay topic and its target while clocks are wrong.
 
-    Long jumps are rarer: after one, few records of a delay topic wait for their usual time.
+    A clock that drifts jumps back at the heal. Long jumps are drawn less often, because after one,
+    few records of a delay topic wait for their usual time.
     """
     for at_s in (0.3, 1.3, 2.3, 3.3):
         whom = random.choice(("room", "room", "target", "target", "transactions"))
@@ -49,8 +50,11 @@ async def prepare(context: SimulatedContext) -> None:
 
 
 async def reassign(context: SimulatedContext, random: Random) -> None:
-    """Take replicas away and bring them back, so that they begin with a snapshot. Not in a run that
-    loses a disk: it needs all replicas, and the controller re-replicates them."""
+    """Keep removing replicas and adding them back, so that they start from a snapshot.
+
+    A run that loses a disk skips this: it needs all replicas, and the controller re-replicates
+    them.
+    """
     client = context.cluster.client()
     while not context.healed and LOST_DISK not in context.planned:
         await context.pause(random.uniform(0, 0.4))

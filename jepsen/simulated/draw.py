@@ -1,6 +1,7 @@
-"""What a seed of the scenario `swarm` draws from.
+"""Lists the faults, workloads, topic features and settings from which each seed of the scenario
+`swarm` picks its mix.
 
-A test fails if a fault, a workload or a setting of topics is missing here.
+A test fails if a fault, a workload or a topic setting is missing here.
 """
 
 from __future__ import annotations
@@ -23,11 +24,12 @@ UNSYNCED_BYTES: Final = 200 * KIB
 
 
 class Feature(NamedTuple):
-    """Something that a topic, or its producer, can have."""
+    """A feature that a swarm run can give to a topic or its producer, such as compaction or
+    transactions."""
 
     configs: Mapping[str, str] = MappingProxyType({})
     level: int = 1
-    """The feature level that it needs."""
+    """The cluster needs at least this feature level for the feature."""
     excludes: tuple[str, ...] = ()
 
 
@@ -57,7 +59,7 @@ FEATURES: Final = {
     "one-replica": Feature(),
 }
 MAIN_WORKLOADS: Final = ("queue", "txn", "subscribe", "copy", "copy-once")
-"""They use the same topic, so a run has one of them."""
+"""These workloads use the same topic, so a run has exactly one of them."""
 SIDE_WORKLOADS: Final = {
     "table": 1,
     "admin": 1,
@@ -77,15 +79,16 @@ ACTIVITIES: Final = {
     "mirror": 1,
     "recovery": 1,
 }
-"""Both tables have the feature level that each needs."""
+"""SIDE_WORKLOADS and ACTIVITIES map each name to the feature level that it needs."""
 HISTORIES: Final = {"restore": 1, "clone": 1, "staging": levels.TIERED_STORAGE}
-"""These activities have a cluster and random numbers of their own, so they change no other draw."""
+"""These activities start a second cluster from the first one's data. They have their own random
+numbers, so they change no other draw."""
 DEAD_LETTER_TOPICS: Final[Mapping[str, dict[str, str]]] = {
     "plain": {},
     "compacted": {"cleanup.policy": "compact", "segment.bytes": "2000"},
     "small": {"max.message.bytes": "800"},
 }
-"""The settings that the dead-letter topic of a queue can have."""
+"""The dead-letter topic of a share group gets one of these sets of topic settings."""
 LONE_FAULTS: Final = (
     *("kill", "power", "pause", "cut", "deaf", "unheard"),
     *("disk-hang", "disk-small", "disks-small", "flood", "drill", "loop-hang", "index-rot"),
@@ -108,34 +111,40 @@ SETTINGS: Final[Mapping[str, Sequence[str]]] = {
 
 
 class Draw(NamedTuple):
-    """One run. The defaults have nothing, so that a test can name just what it needs."""
+    """The mix of workloads, features, faults and settings for one run of the scenario `swarm`.
+
+    The defaults turn everything off, so that a test can name just what it needs.
+    """
 
     workload: str = "queue"
     sides: tuple[str, ...] = ()
     ledgers: tuple[tuple[str, ...], ...] = ((),)
-    """The features of each."""
+    """Each item lists the FEATURES of one ledger: an extra topic whose writer remembers every
+    record that it sent."""
     queue_feature: str = ""
-    """That of the topic of the workload `share`."""
+    """The topic of the workload `share` has this one of the FEATURES, or none if it is empty."""
     activities: tuple[str, ...] = ()
     steps: tuple[ScheduledFault, ...] = ()
     lone_faults: tuple[str, ...] = ()
     brokers: int = 3
     level: int = levels.LEVEL_MAX
-    """The cluster is bootstrapped at this feature level, and raised during the storm."""
+    """The cluster is bootstrapped at this feature level, and upgraded while the faults run."""
     settings: tuple[tuple[str, str], ...] = ()
     tiny_share: float = 0.0
-    """The share of the thresholds that get a tiny value."""
+    """This share of the code's thresholds (`raftlog.thresholds`) get a tiny value, so that short
+    runs reach them."""
     wal_part_bytes: int = 64 * KIB
     has_little_memory: bool = False
-    """Producers wait for the disk after UNSYNCED_BYTES."""
+    """If True, producers have to wait for the disk once UNSYNCED_BYTES are unsynced."""
     dead_letter_topic: str = ""
-    """With one of DEAD_LETTER_TOPICS, a queue with a backoff and dead letters runs."""
+    """If this names one of DEAD_LETTER_TOPICS, the run includes a share group with a retry backoff
+    and dead letters."""
     has_late_retry: bool = False
-    """A producer retries at a replica that has truncated its batch."""
+    """If True, the run makes a producer retry a batch at a replica that has truncated it."""
 
 
 def draw(seed: int) -> Draw:
-    """Draw a run."""
+    """Return the random mix that this seed of the scenario `swarm` runs."""
     random = Random(f"{NAME}/{seed}")
     level = levels.LEVEL_MAX
     if random.random() < 0.2:
@@ -193,7 +202,7 @@ def _compatible(names: Iterable[str], random: Random) -> tuple[str, ...]:
 
 
 def _storm(random: Random, brokers: int, level: int) -> Iterator[ScheduledFault]:
-    """A few kinds of faults, each of them perhaps several times."""
+    """Yield the faults of a swarm run: a few kinds, each perhaps several times."""
     kinds = random.sample([name for name in STORM_FAULTS if name != "bucket"], random.randint(1, 3))
     # These are drawn more often, because no other scenario has them.
     kinds += [name for name in starts.FAULTS if random.random() < 0.3]

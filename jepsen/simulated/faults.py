@@ -22,7 +22,8 @@ from raftlog.testing.reactor import VirtualProcess, steady_disk, steady_reads
 
 SYNCS_MAX: Final = 20
 RATE_PPM: Final = 4_000
-"""`Timing.clock_drift_ppm` allows more than twice this rate between two clocks."""
+"""A drifting clock is off by this many millionths. `Timing.clock_drift_ppm` allows more than twice
+as much between two clocks."""
 HANG_US: Final = 3_000_000
 FREE_BYTES_MAX: Final = 100_000
 LIVE_ONLY: Final = (
@@ -38,22 +39,24 @@ LIVE_ONLY: Final = (
 
 
 class Pause(processes.PauseFault):
-    """A virtual pause ends by itself, so its effect is seen at its beginning."""
+    """Pauses brokers. A virtual pause ends by itself, so the evidence of its effect is collected at
+    its start."""
 
     def inject(self, system: Any, nodes: list[int]) -> None:
         super().inject(system, nodes)
         super().observe(system)
 
     def observe(self, system: Any) -> None:
-        """See above."""
+        """Do nothing, because `inject` has already observed the pause."""
 
 
 class PauseKill(Pause, processes.PauseKillFault):
-    """The same, with a kill at the end."""
+    """Pauses brokers, and kills them at the end of the fault."""
 
 
 class Restart(processes.RestartFault):
-    """A virtual shutdown takes its time after `begin`."""
+    """Restarts a broker cleanly. The virtual shutdown continues after `begin` returns, so its
+    effect is checked later."""
 
     def begin(self, system: Any) -> int:
         self._node = super().begin(system)
@@ -67,10 +70,12 @@ class Restart(processes.RestartFault):
 
 
 class BrokerFault(processes.NodeFault):
-    """A fault of single brokers, with an action for its end."""
+    """The base of faults that act on each chosen broker separately: `hit` starts the fault, and
+    `release` ends it."""
 
     met: ClassVar[str]
-    """What an affected broker did, after its name."""
+    """The report puts these words after the name of a broker that the fault has affected, such as
+    "met a full disk"."""
 
     def inject(self, system: Any, nodes: list[int]) -> None:
         self._met: set[int] = set()
@@ -84,7 +89,8 @@ class BrokerFault(processes.NodeFault):
         self._evidence = on_nodes(sorted(self._met), f"{{}} {self.met}", f"no node {self.met}")
 
     def has_met(self, broker: SimBroker) -> bool:
-        """Whether the broker's state shows the effect now. Faults may also add to `_met`."""
+        """Return whether the broker's state shows the fault's effect now. A fault may instead add
+        the broker to `_met` itself."""
         return False
 
     def end(self, system: Any) -> None:
@@ -96,7 +102,8 @@ class BrokerFault(processes.NodeFault):
         raise NotImplementedError
 
     def release(self, broker: SimBroker, starts: int) -> None:
-        """End the fault. `starts`: how often the broker had been started when the fault began."""
+        """End the fault on one broker. `starts` is how often the broker had been started when the
+        fault began."""
 
 
 class Power(BrokerFault):
@@ -138,7 +145,7 @@ class DiskError(BrokerFault):
 
 
 class DiskFull(BrokerFault):
-    """The disk is almost full, and soon completely."""
+    """Leaves a broker's disk so little free space that it soon fills up."""
 
     met = "met a full disk"
 
@@ -172,7 +179,7 @@ class DiskSlow(BrokerFault):
 
 
 class DiskHang(BrokerFault):
-    """No sync returns."""
+    """Makes every sync of a broker hang until the fault ends."""
 
     met = "waited for a sync"
 
@@ -189,10 +196,10 @@ class DiskHang(BrokerFault):
 
 
 class DiskCold(BrokerFault):
-    """The partitions' files leave the page cache again and again. Their reads take up to 30 ms; a
-    few hang for longer than the time-out, or fail for lack of memory or of a descriptor.
+    """Keeps evicting the partitions' files from the page cache.
 
-    On some disks, the newest records go through the pool of readers too.
+    Their reads take up to 30 ms. A few hang for longer than the timeout, or fail for lack of memory
+    or of a descriptor. On some disks even the newest records have to be read by the reader threads.
     """
 
     changes_s = 0.05
@@ -285,9 +292,10 @@ class Transfer(BrokerFault):
 
 
 class Rot(Fault):
-    """Bits flip in one replica of a partition, usually the leader's, permanently.
+    """Permanently flips bits in one replica of a partition, usually the leader's.
 
-    From then on, the partition's other replicas stay intact.
+    Later faults of this kind hit the same replica, so that the partition's other replicas stay
+    intact.
     """
 
     def begin(self, system: Any) -> Any:

@@ -21,16 +21,18 @@ LOOK_US: Final = 200_000
 
 
 class HealthCheck:
-    """Looks at all brokers from its creation on. It only reads."""
+    """Checks periodically that no leader reports a lagging replica as in sync. It starts when
+    created, and changes nothing."""
 
     def __init__(self, cluster: SimCluster) -> None:
         self._cluster = cluster
         self._terms = defaultdict[int, int](int)
-        """By group, the highest term so far."""
+        """For each Raft group, this is the highest term seen so far."""
         self._due = defaultdict[int, int](int)
-        """By group, the index that was committed longer ago than the bound."""
+        """For each Raft group, every in-sync replica must have this index, which was committed more
+        than LAG_MAX_US ago."""
         self._recent = deque[tuple[int, int, int]]()
-        """The time, the group and the commit index of later looks."""
+        """These are the samples of the last LAG_MAX_US, as (time, Raft group, commit index)."""
         self._first_error = ""
         self._look()
 
@@ -58,7 +60,8 @@ class HealthCheck:
         reactor.post_at(now_us + LOOK_US, self._look)
 
     def _has_current_clone(self, replica: ReplicaId, group: int) -> bool:
-        """A leader that has only met a copy of a directory reports what that copy has."""
+        """Return whether a clone of this directory is up to date. A leader that has only met the
+        clone rightly reports the clone's state."""
         clones = [it for it in self._cluster.brokers[replica.node].clones if it.replica == replica]
         held = [clone.broker.engine.groups.get(group) for clone in clones]
         return any(each is not None and each.node.stable >= self._due[group] for each in held)
@@ -67,7 +70,11 @@ class HealthCheck:
         return {each.replica: each.broker.engine for each in self._cluster.running()}
 
     def _led(self, engines: dict[ReplicaId, Engine]) -> Iterator[tuple[Engine, Group]]:
-        """A deposed leader may say anything: its successor reports it, or is missed."""
+        """Yield the groups whose leader is confirmed and in the latest term.
+
+        A deposed leader's reports do not matter: health uses its successor's, or notices that there
+        is none.
+        """
         for engine in engines.values():
             for group in engine.groups.values():
                 node = group.node
@@ -86,8 +93,11 @@ class HealthCheck:
         ]
 
     async def check(self) -> None:
-        """For the end of a run, when the replicas are equal. Raises Violation if one has counted
-        too early, or does not count now."""
+        """Raise Violation if a lagging replica ever counted as in sync, or if a voter never counts
+        as in sync again.
+
+        Call this at the end of a run, when the replicas are equal.
+        """
         if self._first_error:
             raise Violation("wrong-health", f"health is wrong: {self._first_error}")
         give_up_us = self._cluster.reactor.now_us() + SETTLE_US

@@ -15,10 +15,11 @@ from partitions.testing.tasks import Promise
 
 
 class MemberClient(QueueClient):
-    """See `AsyncClient`. It commits polled or copied records for the next owner of the keys."""
+    """A `QueueClient` that can join a consumer group. It commits the offsets of polled or copied
+    records for the partitions' next owner."""
 
     def __init__(self, group: WorkloadGroup, *how: Any) -> None:
-        """`how`: the arguments of `QueueClient`."""
+        """Create a client for this consumer group. `how` holds the arguments of `QueueClient`."""
         super().__init__(*how)
         self._group = group
         self._member: WorkloadMember | None = None
@@ -96,7 +97,7 @@ class MemberClient(QueueClient):
 
 
 async def _belongs(member: WorkloadMember) -> bool:
-    """False if the group says that the member has to rejoin."""
+    """Send a heartbeat, and return False if the coordinator answers that the member must rejoin."""
     try:
         await member.beat()
     except ClientError as error:
@@ -105,7 +106,8 @@ async def _belongs(member: WorkloadMember) -> bool:
 
 
 async def _stay(member: WorkloadMember, left: Promise[None]) -> None:
-    """Leave the group in the background, as nobody waits for the response."""
+    """Wait until `left` is resolved, and then leave the group. This runs in the background, because
+    nobody waits for the response."""
     await left
     with suppress(ClientError):
         await member.leave()

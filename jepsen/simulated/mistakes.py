@@ -1,4 +1,4 @@
-"""An operator's mistakes with a broker's directory, and the loss of one, each with its cure.
+"""Faults in which an operator mishandles or loses a broker's data directory, and then repairs it.
 
 Raft is only safe while replicas keep their votes and acknowledgements. So a directory is lost, or
 goes back in time, only when all groups can do without what it has promised; otherwise the fault has
@@ -29,15 +29,18 @@ from raftlog.errors import RaftError
 from raftlog.types import ReplicaId
 
 COPY: Final = "clone:copy"
-"""This one is only for a broker that the operator keeps without votes and replicas."""
+"""This fault clones a broker with its directory. It may only hit a broker that the operator keeps
+without votes and replicas."""
 LOSSES: Final = ("lost-disk", "old-copy", "clone:twin", COPY)
 """The faults that end with a directory that is gone for good."""
 NAMES: Final = ("file-modes", *LOSSES)
 LOOK_US: Final = 100_000
 CHANCE_US: Final = 5 * US
-"""How long a fault waits for the moment at which it is safe."""
+"""A fault waits up to this long for a moment at which the cluster can do without the broker's
+directory."""
 CURE_US: Final = 40 * US
-"""How long a cure may have to wait for that."""
+"""The repair after a fault waits up to this long until the cluster can do without the broker's
+directory."""
 DENIED: Final = os.strerror(errno.EACCES)
 
 
@@ -53,8 +56,11 @@ async def until(cluster: SimCluster, condition: Callable[[], object], limit_us: 
 
 @asynccontextmanager
 async def kept_down(cluster: SimCluster, broker: SimBroker) -> AsyncIterator[None]:
-    """Encloses work on a broker's machine: it waits for that of others, and starts the broker at
-    its end."""
+    """Reserve a broker's machine, so that nobody else starts it during the `with` block, and start
+    the broker afterwards.
+
+    If somebody else has reserved the machine, wait for them first.
+    """
     while broker.kept_down:
         await cluster.sleep(LOOK_US)
     broker.kept_down = True
@@ -84,8 +90,12 @@ def _nodes_of_others(cluster: SimCluster, node: int) -> Iterator[tuple[int, Node
 
 
 def is_dispensable(cluster: SimCluster, replica: ReplicaId) -> bool:
-    """Would every group keep a majority without this directory, in each configuration and each
-    assignment that another broker knows? It must be fenced, or partitions could be placed on it."""
+    """Return whether every Raft group would keep a majority without this directory.
+
+    That must hold in each configuration and each assignment that another broker knows, and all
+    other brokers must be running. The directory's broker must be fenced, or new partitions could be
+    placed on it.
+    """
     others = [broker for broker in cluster.brokers.values() if broker.node != replica.node]
     if not all(broker.running for broker in others):
         return False
@@ -103,7 +113,8 @@ def is_dispensable(cluster: SimCluster, replica: ReplicaId) -> bool:
 
 
 class Mistake(Fault):
-    """A procedure on one broker. It may outlast its time in the schedule."""
+    """The base of faults that play an operator's mistake and its repair on one broker. The repair
+    may outlast the fault's scheduled time."""
 
     def begin(self, system: Any) -> list[int]:
         brokers: FaultedBrokers = system
@@ -115,7 +126,7 @@ class Mistake(Fault):
         return [self._broker.node]
 
     async def run(self) -> None:
-        """Make the mistake, and cure it."""
+        """Make the mistake, and then repair it."""
         raise NotImplementedError
 
     async def _drops(self, broker: SimBroker, limit_us: int) -> bool:
@@ -126,8 +137,11 @@ class Mistake(Fault):
         )
 
     async def _drop(self, broker: SimBroker) -> None:
-        """The same for a cure, which has to succeed. A group that needs the broker gets it back
-        for a while."""
+        """Kill a broker, and wait until the cluster can do without its directory, or raise
+        Violation.
+
+        While a Raft group still needs the broker, it is started again for a while between attempts.
+        """
         for _ in range(CURE_US // CHANCE_US):
             if await self._drops(broker, CHANCE_US):
                 return
@@ -139,7 +153,8 @@ class Mistake(Fault):
         )
 
     def _format(self, broker: SimBroker) -> None:
-        """`quorate storage format --directory-id new`, on an empty disk."""
+        """Give the broker an empty disk, and format it as `quorate storage format --directory-id
+        new` does."""
         before = read_properties(self._broker.disk)
         broker.lose_disk()
         formatting, directory = self.random.randbytes(16), broker.replica.directory
@@ -158,8 +173,11 @@ class LostDisk(Mistake):
 
 
 class FileModes(Mistake):
-    """A broker is started once with files or folders that it may not open. It may refuse to start,
-    or end with a sentence about that. After the cure it is restarted, and has all its replicas."""
+    """Starts a broker once with files or folders that it has no permission to open.
+
+    It may refuse to start, or exit with a message about the permissions. After they are repaired it
+    is restarted, and must have all its replicas.
+    """
 
     async def run(self) -> None:
         cluster, broker, endings = self._cluster, self._broker, self._cluster.world.endings
@@ -192,7 +210,7 @@ class FileModes(Mistake):
 
 
 class StaleDirectory(Mistake):
-    """A broker runs on an earlier snapshot of its volume. The cure is that for a lost disk.
+    """Runs a broker on an earlier snapshot of its volume, and then gives it a new, empty directory.
 
     The copy is only started once the other voters of each group have all that the broker has
     acknowledged, and a leader in a term as late as its last vote.

@@ -1,11 +1,11 @@
-"""Operators who administer the cluster at random, several at once, while all periodic tasks run
-every second or so.
+"""Simulates several operators who administer the cluster at random, while the brokers' periodic
+tasks run every second or so.
 
-They send what the commands send, and plan by one broker's image, which may be outdated. The cluster
-may refuse them, but only for a reason that fits the request. After the last fault they take back
-their drains and limits, and re-replicate the brokers. Then no process may have ended itself, and
-nothing may be stranded: every move ends, the wanted brokers vote, and every partition takes a
-record.
+The operators send what the commands send, and plan by one broker's metadata image, which may be
+outdated. The cluster may refuse them, but only for a reason that fits the request. After the last
+fault they undo their drains and throttles, and re-replicate the brokers. Then no broker may have
+exited, and nothing may be stuck: every reassignment completes, the wanted brokers vote, and every
+partition accepts a record.
 """
 
 from __future__ import annotations
@@ -53,7 +53,7 @@ BROKERS: Final = 4
 OPERATORS: Final = 4
 PAUSE_S_MAX: Final = 0.3
 PATIENCE_US: Final = US
-"""For one request. An operator who gives up does not know its outcome."""
+"""An operator retries a request for this long, and then gives up without knowing its outcome."""
 TIDY_US: Final = 60 * US
 SETTINGS: Final = {
     **store.SETTINGS,
@@ -105,7 +105,8 @@ LOSSY_CHOICES: Final[Mapping[str, Sequence[str]]] = {
     "cleanup.policy": ("compact", "compact,delete"),
     "min.cleanable.dirty.ratio": ("0",),
 }
-"""For the operators' own topics, whose records no checker counts."""
+"""These settings may delete records, so they are only for the operators' own topics, which no
+checker counts."""
 OWN_TOPICS: Final = ("own-a", "own-b")
 OWN_CONFIGS: Final = (
     {"segment.bytes": "1024"},
@@ -114,9 +115,9 @@ OWN_CONFIGS: Final = (
     tiering.CONFIGS,
 )
 IMPORTED: Final = "imported"
-"""A topic that is filled at given offsets."""
+"""The operators import batches into this topic at offsets that they choose."""
 DELAY_TOPIC: Final = "room"
-"""A delay topic of one of the operators' own topics."""
+"""This delay topic delivers to one of the operators' own topics."""
 PARTITIONS_MAX: Final = 3
 GONE: Final = (ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.UNKNOWN_TOPIC_ID)
 UNPLACED: Final = (ErrorCode.INVALID_REPLICA_ASSIGNMENT, ErrorCode.INVALID_REPLICATION_FACTOR)
@@ -124,12 +125,12 @@ NO_SUBJECT: Final = (ErrorCode.BROKER_ID_NOT_REGISTERED, ErrorCode.RESOURCE_NOT_
 
 Plan = Mapping[TopicPartition, Sequence[int] | None]
 Operation = Callable[[SimClient], Awaitable[bool]]
-"""Returns whether it had something to do."""
+"""An operation is one action of an operator. It returns whether it had something to do."""
 
 
 async def prepare(context: SimulatedContext) -> None:
-    """Odd seeds begin with slow moves. A broker that is to be cloned with its directory gets no
-    replicas from the start."""
+    """Throttle replication for odd seeds, so that moves are slow. Drain a broker that will be
+    cloned with its directory, so that it gets no replicas."""
     cluster = context.cluster
     changes = {"": {LEADER_RATE: RATES[0]}} if cluster.seed % 2 else {}
     if mistakes.COPY in context.planned:
@@ -140,7 +141,8 @@ async def prepare(context: SimulatedContext) -> None:
 
 
 async def administer(context: SimulatedContext, random: Random, count: int = OPERATORS) -> None:
-    """A background task; see above."""
+    """Run `count` operators until the faults end. Then undo their limits, and check that nothing is
+    stuck."""
     operators = _Operators(context, random)
     for task in [context.cluster.spawn(operators.work()) for _ in range(count)]:
         await task
@@ -161,7 +163,7 @@ def _nodes(partition: Partition) -> tuple[int, ...]:
 
 
 class _Operators:
-    """What the operators share."""
+    """The actions of the simulated operators, and the state that they share."""
 
     def __init__(self, context: SimulatedContext, random: Random) -> None:
         self._context, self._cluster, self._random = context, context.cluster, random
@@ -190,18 +192,20 @@ class _Operators:
             "delay": (2, self._delay, (*UNPLACED, ErrorCode.INVALID_CONFIG)),
             "delete": (1, self._delete, ()),
         }
-        """By name: its weight, the function, and the refusals that fit it."""
+        """For each action's name, this has its weight in the random choice, its function, and the
+        error codes with which the cluster may refuse it."""
 
     @property
     def _image(self) -> MetadataImage:
-        """The controller's, or else the one that some broker has had last."""
+        """Return the controller's metadata image. Without a controller, return a random broker's
+        last one."""
         broker = self._cluster.controller() or self._random.choice(
             [*self._cluster.brokers.values()]
         )
         return broker.broker.metadata.image
 
     async def work(self) -> None:
-        """One operator, until the heal."""
+        """Act as one operator, who takes random actions until the faults end."""
         client, names = self._cluster.client(), list(self._operations)
         client.patience_us = PATIENCE_US
         client.retry = client.retry._replace(codes=client.retry.codes.difference(GONE, UNPLACED))
@@ -253,7 +257,8 @@ class _Operators:
         return bool(moving) and await self._reassign(client, {self._random.choice(moving): None})
 
     def _re_replications(self) -> Plan:
-        """The partitions with a replica in a broker's former directory."""
+        """Return a plan that reassigns each partition with a replica in a lost directory to the
+        same brokers, which copies that replica again."""
         image = self._image
         present = {broker.replica for broker in image.brokers.values()}
         found = _partitions(image).items()
@@ -262,8 +267,11 @@ class _Operators:
         }
 
     async def _re_replicate(self, client: SimClient) -> bool:
-        """Copy the replicas of a lost directory again. Without one, take a replica from a broker,
-        and give it back, as the command does with those that are offline."""
+        """Copy the replicas of a lost directory again.
+
+        If none is lost, remove a replica from a broker and add it back, as
+        `quorate broker re-replicate` does with offline replicas.
+        """
         if await self._reassign(client, self._re_replications()):
             return True
         found = _partitions(self._image).items()
@@ -285,7 +293,8 @@ class _Operators:
         return [partition for partition, each in _partitions(self._image).items() if each.former]
 
     def _plan(self, leaving: int | None = None) -> Plan:
-        """What `quorate cluster balance` would do, or `broker decommission`."""
+        """Return the moves of `quorate cluster balance`, or those of `quorate broker decommission`
+        for the broker `leaving`."""
         image = self._image
 
         def share(node: int) -> BalancedQuantity:
@@ -311,7 +320,10 @@ class _Operators:
     # --- brokers
 
     async def _decommission(self, client: SimClient) -> bool:
-        """Partitions that are on all brokers lose a replica, as the command advises."""
+        """Take a random broker's vote and replicas, and unregister it once it is empty.
+
+        Partitions that are on all brokers lose a replica, as the command advises.
+        """
         if len(self._usable) < BROKERS:
             return False  # another one is leaving
         node = self._random.choice(self._usable)
@@ -335,8 +347,12 @@ class _Operators:
             self._usable = sorted([*self._usable, node])
 
     async def _pending_operation(self, client: SimClient) -> bool:
-        """Have the controller re-replicate or empty a broker, or take that back. Only a broker
-        without a vote is emptied, because the operators keep enough voters themselves."""
+        """Ask the controller to re-replicate or decommission a broker, or cancel the broker's
+        pending operation.
+
+        Only a broker without a vote is decommissioned, because the operators keep enough voters
+        themselves.
+        """
         node = self._random.choice(self._usable)
         if any(each.broker_id == node for each in await pending_operations.listed(client)):
             await pending_operations.cancel(client, node)
@@ -366,7 +382,8 @@ class _Operators:
         return [broker.node for broker in self._image.unfenced()]
 
     async def _drain(self, client: SimClient) -> bool:
-        """Any number of brokers may be drained, also all."""
+        """Drain a random broker of its leaderships, or undo all drains. Any number of brokers may
+        end up drained, even all."""
         value = self._random.choice(("true", None, None))
         changes = {str(self._random.choice(self._usable)): {DRAIN: value}}
         if value is None:
@@ -379,7 +396,8 @@ class _Operators:
         return await self._vote(client, node, vote=node not in self._image.voters)
 
     async def _vote(self, client: SimClient, node: int, *, vote: bool) -> bool:
-        """Votes are taken one at a time, so that enough are left."""
+        """Add or remove a voter of the metadata quorum. Only one removal runs at a time, so that
+        enough voters remain."""
         image = self._image
         if node not in image.brokers:
             return False
@@ -435,7 +453,8 @@ class _Operators:
         return [name for name in OWN_TOPICS if image.topic(name) is not None]
 
     async def _create(self, client: SimClient) -> bool:
-        """The topic gets a few segments, for retention, compaction or uploads."""
+        """Create one of the operators' own topics, and fill a few segments for retention,
+        compaction or uploads to work on."""
         random, missing = self._random, sorted({*OWN_TOPICS} - {*self._own()})
         if not missing:
             return False
@@ -481,7 +500,8 @@ class _Operators:
         return False
 
     async def _import(self, client: SimClient) -> bool:
-        """Add a batch after a gap, and maybe move the start. Or open and delete the topic."""
+        """Import a batch, perhaps after a gap in the offsets or with a new log start. Sometimes end
+        the import and delete the topic instead."""
         random, partition = self._random, TopicPartition(IMPORTED, 0)
         if self._image.topic(IMPORTED) is None:
             own = {imports.SOURCE: "an operator", "segment.bytes": "1024"}
@@ -497,8 +517,8 @@ class _Operators:
         return bool(results(await imports.append(client, {partition: piece})))
 
     async def _delay(self, client: SimClient) -> bool:
-        """Send a record for later, and cancel one. Or give the delay topic a target, or delete
-        it."""
+        """Send two records to the delay topic, and cancel one. Sometimes change its target first,
+        or delete the topic instead."""
         random, names = self._random, self._own()
         if not names:
             return False
@@ -526,8 +546,8 @@ class _Operators:
     # --- the end
 
     async def tidy(self) -> None:
-        """Take back what slows the cluster down, and re-replicate the brokers until nothing
-        moves."""
+        """Undo the operators' throttles, drains and other broker settings, and re-replicate lost
+        replicas until no reassignment is left."""
         cluster, client = self._cluster, self._cluster.client()
         await self._require("all brokers are registered", self._are_registered)
         own = dict.fromkeys(map(str, cluster.brokers), dict.fromkeys([*BROKER_CHOICES, DRAIN]))
@@ -543,7 +563,11 @@ class _Operators:
             await self._context.pause(0.2)
 
     async def _re_replicate_rest(self, client: SimClient) -> bool:
-        """Returns False if nothing was left. A workload may still delete its topics."""
+        """Reassign the partitions that still have a replica in a lost directory, and return False
+        if there were none.
+
+        A workload may still delete its topics meanwhile, which is no error.
+        """
         try:
             return await self._reassign(client, self._re_replications())
         except ClientError as error:
@@ -575,7 +599,11 @@ class _Operators:
             raise Violation("unsettled", f"long after the last fault, it is not true that {what}")
 
     async def check(self) -> None:
-        """Raises Violation if anything is stranded. The runner compares the replicas afterwards."""
+        """Raise Violation if a change of voters is stuck, an undamaged replica is offline, or
+        delayed records stay overdue.
+
+        The run compares the replicas' content afterwards.
+        """
         cluster, client = self._cluster, self._cluster.client()
         await self._require("the wanted brokers vote", self._have_votes)
         await self._require("the store has the same voters", lambda: store.follows(cluster))

@@ -20,14 +20,14 @@ def default_workloads(faults: str | tuple[str, ...], seed: int = 0) -> Sequence[
 
 
 class SimulationPlan(NamedTuple):
-    """The plan of one run."""
+    """Everything that determines one simulated run: its workload, faults, seed and mutants."""
 
     workload: str
     faults: str | tuple[str, ...]
     """The name of a scenario, or the faults to select from at random."""
     seed: int
     only: tuple[int, ...] | None = None
-    """The numbers of the faults to inject; None: all."""
+    """If set, only the faults with these numbers in the schedule are injected. None injects all."""
     mutants: tuple[str, ...] = ()
     """Names of deliberate bugs to add to the brokers: see `jepsen.mutants`."""
     given: swarm.Draw | None = None
@@ -35,7 +35,8 @@ class SimulationPlan(NamedTuple):
 
     @property
     def draw(self) -> swarm.Draw | None:
-        """Only the scenario `swarm` has one."""
+        """Return the mix of features and faults for the scenario `swarm`, or None for any other
+        scenario."""
         return (self.given or swarm.draw(self.seed)) if self.faults == swarm.NAME else None
 
     @property
@@ -54,7 +55,8 @@ class SimulationPlan(NamedTuple):
         return self.faults if isinstance(self.faults, str) else ",".join(self.faults) or "none"
 
     def steps(self) -> list[tuple[int, ScheduledFault]]:
-        """The scheduled faults with their numbers, in order; `Scenario.cold` comes last."""
+        """Return the faults to inject, with their numbers, in order of time. The extra fault of
+        `Scenario.cold` comes last."""
         drawn = sorted(self.scenario.steps(self.random("schedule")), key=lambda step: step.at_s)
         if self.scenario.cold and self.seed % 2:
             drawn.append(

@@ -24,17 +24,19 @@ Heartbeat: TypeAlias = """(
     | wire.streams_group_heartbeat.StreamsGroupHeartbeatResponse
 )"""
 KINDS: Final = {"consumer": 1, "share": 1, "streams": 0}
-"""The kinds of groups, with the versions of their heartbeats."""
+"""This maps each kind of group to the version of its heartbeat request."""
 REJOINS: Final = 0.3
 """The probability that a member joins again without being told to."""
 PAUSE_S: Final = 0.1
 PATIENCE_S: Final = 10
-"""For the partitions after the faults: far less than a session."""
+"""After the faults, a member must get all partitions back within this time, which is far less than
+a session timeout."""
 JOIN_AGAIN: Final = (ErrorCode.FENCED_MEMBER_EPOCH, ErrorCode.UNKNOWN_MEMBER_ID)
 
 
 async def rejoin(context: SimulatedContext, random: Random) -> None:
-    """A background task: a group of each kind, with one such member."""
+    """Run a consumer, a share and a streams group, each with a member that often rejoins with epoch
+    0."""
     tasks = [context.cluster.spawn(_stay(context, kind, Random(random.random()))) for kind in KINDS]
     for task in tasks:
         await task
@@ -64,19 +66,19 @@ async def _stay(context: SimulatedContext, kind: str, random: Random) -> None:
 
 
 class _Member:
-    """It gives up its partitions with every heartbeat, and says so."""
+    """A group member that reports in every heartbeat that it owns no partitions."""
 
     def __init__(self, client: Client, kind: str, name: str) -> None:
         self.epoch = 0
         self.partitions: set[int] = set()
-        """What it was told last."""
+        """These are the partitions of the member's latest assignment."""
         self._client = client
         self._group = f"rejoining-{kind}"
         self._kind = kind
         self._name = name
 
     async def beat(self, epoch: int | None = None) -> None:
-        """One attempt, with its own epoch unless another is given."""
+        """Send one heartbeat without retries, with `epoch` or else the member's own epoch."""
         epoch = self.epoch if epoch is None else epoch
         with suppress(ClientError):
             to, request = CoordinatorDestination(self._group), self._request(epoch)

@@ -1,7 +1,7 @@
 """Runs a workload on virtual time: faults, the final heal, last reads, and checks of replicas.
 
-The last checks compare all replicas of each partition, in memory and on disk. No history can show
-this.
+The last checks compare all replicas of each partition, in memory and on disk. A history of client
+operations could not reveal that they differ.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ from raftlog.testing.network import LinkQuality
 REPLICAS: Final = 3
 INITIAL_VOTERS: Final = (1, 2, 3)
 LIMIT_US: Final = 400 * US
-"""Longer than any run that makes progress."""
+"""A run that is not done after this much virtual time is stuck."""
 COMPACTED: Final = {
     "cleanup.policy": "compact",
     "min.cleanable.dirty.ratio": "0",
@@ -48,7 +48,7 @@ COMPACTED: Final = {
 LIGHT_CLIENTS, LIGHT_RATE = 3, 10.0
 KIB: Final = 1024
 SLOW: Final = LinkQuality(delay_min_us=5_000, delay_max_us=20_000)
-"""Slow links: a round trip takes a considerable part of a heartbeat interval."""
+"""On these slow links, a round trip takes a considerable part of a heartbeat interval."""
 
 
 class Parameters(NamedTuple):
@@ -60,9 +60,10 @@ class Parameters(NamedTuple):
     segment_bytes: int
     """Small segments are rolled often, and recovered after a crash."""
     wire: LinkQuality
-    """The quality of every link."""
+    """Every link of the network has this delay and loss."""
     spare_descriptors: int
-    """Descriptors above the least that a broker needs. With few, files are closed unsynced."""
+    """A broker has this many file descriptors above its minimum. With few, it has to close files
+    that are not synced yet."""
 
     @classmethod
     def draw(cls, random: Random) -> Parameters:
@@ -74,7 +75,8 @@ class Parameters(NamedTuple):
 
 
 class SimulatedRun:
-    """The run of one plan."""
+    """One simulated Jepsen test: the cluster, clients and faults that a `SimulationPlan`
+    describes."""
 
     def __init__(self, plan: SimulationPlan) -> None:
         workload = WORKLOADS[plan.workload]()
@@ -97,7 +99,7 @@ class SimulatedRun:
             plan.seed, plan.scenario.brokers, voters=INITIAL_VOTERS, settings=dict(settings)
         )
         self.effects: list[dict[str, Any]] = []
-        """See `evidence.EFFECTS`."""
+        """Each row says whether an injected fault had an effect; see `evidence.EFFECTS`."""
         self._plan = plan
         self._scenario = plan.scenario
         self._system = SimSystem(self.cluster, self._parameters.padding_bytes_max)
@@ -120,7 +122,7 @@ class SimulatedRun:
         self.cluster.run(self._story(), limit_us=LIMIT_US)
 
     def verdict(self) -> Verdict:
-        """What the checkers say about the history."""
+        """Run the workload's checkers on the history, and return their verdict."""
         return judging.judge(self.context.history, self.context.workload)
 
     async def _story(self) -> None:
@@ -155,7 +157,8 @@ class SimulatedRun:
         context.record(INFO, NEMESIS, (RUN, "done"))
 
     def _activities(self) -> Iterator[Coroutine[Any, Any, None]]:
-        """All that runs during the faults, and ends after the heal."""
+        """Yield the coroutines that run during the faults and end after the heal: clients and
+        background tasks."""
         for each in (self.context, *self.context.beside):
             yield from (self._work(each, number) for number in range(each.pool.size))
         if self._scenario.background_task is not None:
@@ -168,7 +171,8 @@ class SimulatedRun:
             await self._scenario.prepare(self.context)
 
     async def _after_reads(self) -> None:
-        """A subclass may go on here, before the replicas are compared."""
+        """Do nothing. A subclass may add steps here, after the final reads and before the replicas
+        are compared."""
 
     async def _begin(self) -> None:
         """Start the brokers, and wait until every partition has a leader."""

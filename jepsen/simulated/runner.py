@@ -24,13 +24,13 @@ from raftlog.boundary import watching
 
 @dataclass(frozen=True, slots=True)
 class RunOutcome:
-    """The result of one run."""
+    """The verdict, history and trace of one simulated run."""
 
     plan: SimulationPlan
     verdict: Verdict
     history: Sequence[Op]
     digest: str
-    """SHA-256 of the trace."""
+    """This SHA-256 of the trace is equal for two runs of the same plan."""
     operations: int
     simulated_us: int
     trace: str

@@ -1,4 +1,4 @@
-"""Simulation of whole brokers: the public test kit.
+"""This is the public test kit that simulates whole brokers.
 
 Three brokers, their peers' connections, their clients and their disks run in one thread on virtual
 time (`raftlog.testing`). The brokers are real ones (`partitions.broker.broker` with its sessions),
@@ -17,10 +17,18 @@ Rules:
   identical, under any PYTHONHASHSEED.
 - An exception in a broker ends the simulation.
 
-Start reading at `cluster`, then `broker` (the life cycle of a process), `mesh` and `serving` (which
-replace the host), and `client` with its `network`. `copies` and `leader_visibility` check
-invariants after the last fault.
-`jepsen.simulated` has workloads, faults and verdicts for it.
+Modules, in the order of reading:
+
+- `cluster` is the entry point. `world` has its clock, network and trace, `tasks` runs coroutines,
+  and `logs` silences logging.
+- `broker` starts, crashes and stops one broker. `mesh` replaces its connections to peers, `serving`
+  those to clients, and `object_store` its object store.
+- `client` is a Kafka client, on `network`. `consumer`, `reading`, `transactions` and `timestamps`
+  build on it, and `command` is a client process that can be killed.
+- `clones` runs a second cluster on snapshots of the first one's disks.
+- `copies` (of a partition: its replicas), `leader_visibility` and `tiering` check invariants.
+
+`jepsen.simulated` adds workloads, faults and verdicts.
 """
 
 from __future__ import annotations

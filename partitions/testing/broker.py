@@ -55,9 +55,11 @@ SETTINGS = {
     "group.initial.rebalance.delay.ms": "200",
     "group.min.session.timeout.ms": "1000",
 }
-"""Short sessions, so that a dead broker is fenced after little virtual time."""
+"""Simulated brokers start from these settings. Timeouts are short, so that a dead broker is fenced
+after little virtual time."""
 CHUNK_BYTES = 1024
-"""Files are small: reads from the disk are too, so that an operation needs several."""
+"""Reads from the disk are this small so that an operation needs several, although simulated files
+are small."""
 _SEGMENT = re.compile(r"partitions/(\d+)-.*/(\d+)\.log")
 REFERENCE_BYTES = (1, 1, 1, 80, 400, 0)
 """Each broker draws its `wal.reference.min.bytes` from these: simulated batches are small."""
@@ -68,8 +70,11 @@ COMPACTION_START_US = 20_000
 
 
 class SimCompactor:
-    """Implements `partitions.replicas.compaction.Compactor`. Compactions take virtual time, and
-    happen at its end."""
+    """Implements `partitions.replicas.compaction.Compactor` without a child process.
+
+    A compaction waits for a virtual time that depends on its size, and then does all its work at
+    once.
+    """
 
     def __init__(self, fs: VirtualDisk, reactor: VirtualProcess) -> None:
         self._fs = fs
@@ -78,7 +83,7 @@ class SimCompactor:
     def start(
         self, job: CompactionJob, done: Callable[[CompactionResult | CompactionFailure], None]
     ) -> None:
-        """Run the job later."""
+        """Schedule the compaction, and call `done` with its result or failure."""
         size = sum([source.size for source in job.sources])
         when_us = (
             self._reactor.now_us()
@@ -100,51 +105,61 @@ class SimCompactor:
 
 
 class SimBroker:
-    """`format` once; then `start`, and `crash`, `kill` or `stop`, as often as wanted."""
+    """A real broker on a virtual disk and network.
+
+    Call `format` once. Then call `start`, followed by `crash`, `kill` or `stop`, as often as
+    needed.
+    """
 
     def __init__(self, world: SimWorld, node: int, settings: dict[str, str] | None = None) -> None:
-        """`settings` override SETTINGS."""
+        """Create a stopped broker with an empty disk. `settings` override this module's
+        SETTINGS."""
         self.node = node
         self.address = node
-        """Its place in the network. Only a clone has another one than its node's."""
+        """The broker's address on the virtual network is its node id, unless it is a clone."""
         self.clones: list[SimBroker] = []
         self.kept_down = False
-        """Somebody works on its machine, and nobody else starts it."""
+        """While this is True, a fault or an operator is working on the broker's machine, and nobody
+        else may start it."""
         self.replica = ReplicaId(node, Random(f"directory/{world.seed}/{node}").randbytes(16))
         self.disk = VirtualDisk(Random(f"disk/{world.seed}/{node}"))
         self.latency: Latency = steady_disk
-        """Latency of the disk, from the next start on; see also `slow`."""
+        """This draws the disk's latency from the next start on. `slow` also changes it for the
+        running process."""
         self.read_latency: Callable[[Random], int] = steady_reads
-        """The same for the reads of cold pages."""
+        """This draws the latency of a read that misses the page cache."""
         self.waits_for_disk: list[str] = []
-        """The places at which the event loop has read a cold page or freed committed batches,
-        after a start had ended."""
+        """These are the files and call stacks with which the event loop has blocked on the disk
+        after startup, by reading an evicted page or deleting committed batches. `check_loops`
+        requires that there are none."""
         self._slows_loop = self.is_copy = False
         self.loop_hang_us = 0
-        """The next sync on the event loop takes so long."""
+        """The next sync that runs on the event loop blocks it for this long."""
         self._truncated: set[str] = set()
         self.process: VirtualProcess | None = None
         self.process_kind: type[VirtualProcess] = VirtualProcess
-        """Type of the process at the next start."""
+        """The next start creates a process of this class."""
         self.spare_descriptors = 1 << 20
         """How far `ulimit -n` is above the least that a broker needs, from the next start on."""
         self.bucket: MemoryBucket | None = None
-        """Instead of the world's, for a store that is opened from now on."""
+        """If set, object stores that the broker opens from now on use this bucket instead of the
+        cluster's."""
         self.broker: Broker
         self.mesh: SimMesh
         self.starts = 0
         self.failure: str | None = None
-        """The reason why the last incarnation ended itself."""
+        """This is the reason why the broker's last process exited by itself, or None."""
         self._world = world
         least = Random(f"references/{world.seed}/{node}").choice(REFERENCE_BYTES)
         drawn = {"wal.reference.min.bytes": str(least)}
         self.settings = {**SETTINGS, **drawn, **(settings or {}), "node.id": str(node)}
-        """Settings for the next start."""
+        """The broker reads these settings at its next start."""
         self.unchecked_settings: dict[str, int] = {}
-        """These may be below the bounds that users have."""
+        """These settings bypass validation, so they may be below the minimums that apply to
+        users."""
         self.unsynced_bytes = FileLimits().unsynced_bytes
         self.on_start: Callable[[SimBroker], None] = lambda _: None
-        """Called when `broker` is a new one, before it applies any entry."""
+        """This is called at each start with the new `broker`, before that applies any entry."""
         self.peer_address = f"{host_of(node)}:{PEER_PORT}"
         self._connections = self._disks = self._formattings = 0
         self._traced_version = 0
@@ -156,11 +171,13 @@ class SimBroker:
 
     @property
     def has_given_up(self) -> bool:
-        """Does the broker run on a copy, and has it found that out? Then it is right to end."""
+        """Return whether the broker ran on a copy of a directory and has marked it as stale. It is
+        then right to exit."""
         return self.is_copy and self.disk.exists(stale_directory.FILE_NAME)
 
     def format(self, voters: list[SimBroker], recovery: str = "") -> None:
-        """Write `meta.properties`."""
+        """Format the disk by writing `meta.properties`, with these brokers as the initial
+        voters."""
         initial_voters = tuple(
             [Voter(b.node, b.replica.directory, host_of(b.node), PEER_PORT) for b in voters]
         )
@@ -172,15 +189,15 @@ class SimBroker:
         write_properties(self.disk, properties._replace(formatting=formatting))
 
     def wipe(self) -> None:
-        """Replace the disk by an empty one with the old directory id, to be formatted: an
-        operator's mistake."""
+        """Replace the disk with an empty one that keeps the old directory id, which is an
+        operator's mistake. The caller formats it."""
         directory = self.replica
         self.lose_disk()
         self.replica = directory
 
     def lose_disk(self) -> VirtualDisk:
-        """Replace the disk by an empty one with a new directory id, to be formatted. Returns the
-        lost one."""
+        """Replace the disk with an empty one that has a new directory id, and return the old disk.
+        The caller formats the new one."""
         assert not self.running, f"broker {self.node} runs"
         former = self.disk
         self._disks += 1
@@ -191,7 +208,8 @@ class SimBroker:
         return former
 
     def find_disk(self, disk: VirtualDisk, *, is_copy: bool = False) -> None:
-        """Run on `disk`, formatted before, from the next start on."""
+        """Attach an already formatted disk to the stopped broker. `is_copy` says that it is a
+        snapshot, which may be stale."""
         assert not self.running, f"broker {self.node} runs"
         self.disk, self.is_copy = disk, is_copy
         self.replica = read_properties(disk).replica
@@ -203,8 +221,12 @@ class SimBroker:
         self.find_disk(disk)
 
     def clone(self, address: int) -> SimBroker:
-        """Another machine with this broker's settings, also its advertised addresses, and an empty
-        disk. It can dial the others, but they only reach the original."""
+        """Return another machine with this broker's settings and advertised addresses, and an empty
+        disk.
+
+        The clone can connect to the other brokers, but their own connections only reach the
+        original.
+        """
         clone = SimBroker(self._world, self.node, self.settings)
         clone.address, clone.starts, clone._disks = address, address * 1000, address * 1000
         clone.lose_disk()
@@ -269,7 +291,8 @@ class SimBroker:
 
     @contextmanager
     def _in_job(self) -> Iterator[None]:
-        """Encloses what a real object store does on its threads."""
+        """Count the enclosed disk reads as off the event loop, because a real object store does
+        them in its threads."""
         process = self.process
         assert process is not None
         process.in_job = True
@@ -298,7 +321,8 @@ class SimBroker:
             self.waits_for_disk.append(f"{path} in {' > '.join(callers)}")
 
     def _unlinked(self, path: str) -> None:
-        """The loop may only remove segments that were never committed: their size has a bound."""
+        """Record a deleted segment as blocking the event loop, unless it was never committed: the
+        size of such segments is bounded."""
         found = _SEGMENT.fullmatch(path)
         replica = found and self.broker.manager.replicas.get(int(found[1]))
         if found and replica and int(found[2]) >= replica.high_watermark:
@@ -312,7 +336,8 @@ class SimBroker:
             self._waited(path)
 
     def _limit_descriptors(self, settings: BrokerSettings, peers: int) -> FileLimits:
-        """The disk refuses more open files than the budget has for them; there is no reserve."""
+        """Limit the disk's open files to the broker's descriptor budget for storage, without any
+        reserve, and return the limits."""
         limit = divide(0, settings, peers, 1).needed + self.spare_descriptors
         budget = divide(limit, settings, peers, 1)
         self.disk.descriptors_max = STORAGE + budget.idle_files + budget.pinned_files
@@ -326,18 +351,20 @@ class SimBroker:
     # --- ends of a process
 
     def crash(self) -> None:
-        """Power loss: unsynced data may be lost, and connections are not closed."""
+        """Cut the broker's power: unsynced data may be lost, and its connections are not closed."""
         self._end("crash")
         self.disk.crash()
 
     def kill(self) -> None:
-        """kill -9: the page cache stays, the kernel resets the connections."""
+        """Kill the broker as kill -9 does: the page cache survives, and the kernel resets its
+        connections."""
         process = self._end("kill")
         self.disk.kill()
         self._world.streams.kill(process)
 
     async def stop(self) -> None:
-        """SIGTERM: hand over leaderships, with the host's time-out, sync, exit."""
+        """Shut the broker down as SIGTERM does: hand over its leaderships within the timeout, sync,
+        and exit."""
         self._world.note(self.node, "stop", self.starts)
         stopping = self.process
         reactor = self._world.reactor
@@ -354,15 +381,20 @@ class SimBroker:
         self._world.streams.kill(process)
 
     def slow(self, latency: Latency, *, on_loop: bool = False) -> None:
-        """Set the latency of storage jobs, in this incarnation and the next ones. With `on_loop`,
-        a sync on the event loop takes as long; otherwise no time."""
+        """Set the latency of storage jobs, now and after restarts.
+
+        With `on_loop`, a sync on the event loop takes as long. Otherwise such a sync takes no time.
+        """
         self.latency, self._slows_loop = latency, on_loop
         if self.process is not None:
             self.process.latency = latency
 
     def hang_disk(self) -> None:
-        """No sync ends before `process.release_disk`. The first one is on the storage thread, and
-        the others queue behind it. See also `loop_hang_us`."""
+        """Make all syncs hang until `process.release_disk` is called.
+
+        The first sync hangs in the storage thread, and the others queue behind it. To block the
+        event loop instead, set `loop_hang_us`.
+        """
         assert self.process is not None
         self.process.hang_disk()
         self.broker.engine.probe_disk()

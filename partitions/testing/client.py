@@ -65,7 +65,8 @@ VERSIONS: Final = {
     ApiKey.END_TXN: 3,
     ApiKey.TXN_OFFSET_COMMIT: 3,
 }
-"""Fixed, so that a seed gives the same run when brokers get newer versions."""
+"""The API versions are pinned, so that a seed gives the same run when brokers support newer
+ones."""
 
 
 class FetchedPartition(NamedTuple):
@@ -79,7 +80,7 @@ class FetchedPartition(NamedTuple):
     """(first offset, producer id) of the aborted transactions in `records`, for
     `read_committed`."""
     node: int
-    """Who answered."""
+    """This is the node id of the leader that answered, or -1 if it is not known."""
 
 
 class ProducerIdentity(NamedTuple):
@@ -90,7 +91,10 @@ class ProducerIdentity(NamedTuple):
 
 
 class SimClient(Client):
-    """Where any broker will do, it takes a random one of `nodes`."""
+    """A Kafka client on virtual time, which retries until `patience_us` has passed.
+
+    A request that any broker can handle goes to a random one of `nodes`.
+    """
 
     network: SimNetwork
 
@@ -101,12 +105,12 @@ class SimClient(Client):
         self.fetch_wait_ms = 200
         """`max_wait` of fetches: how long a broker may wait for records."""
         self.read_committed = False
-        """Fetch and ListOffsets end at the last stable offset."""
+        """If True, Fetch and ListOffsets stop at the last stable offset."""
         self.transactional_id: str | None = None
 
     @property
     def patience_us(self) -> int:
-        """How long it retries."""
+        """Return how long the client retries a request before it gives up."""
         return round(self.retry.timeout_s * US)
 
     @patience_us.setter
@@ -114,7 +118,7 @@ class SimClient(Client):
         self.retry = self.retry._replace(timeout_s=patience_us / US)
 
     async def retrying(self, attempt: Callable[[], Awaitable[T]], *, idempotent: bool = False) -> T:
-        """Also repeats writes, and adds every error to the trace."""
+        """Retry `attempt` even if it is not idempotent, and add every error to the trace."""
 
         async def traced() -> T:
             try:
@@ -150,7 +154,7 @@ class SimClient(Client):
         await topics.reassign(self, {TopicPartition(topic, partition): nodes})
 
     async def change_voter(self, replica: ReplicaId, *, vote: bool) -> None:
-        """Give a broker a vote in the metadata quorum, or take it."""
+        """Add a broker to the voters of the metadata quorum, or remove it if `vote` is False."""
         add, remove = wire.add_raft_voter, wire.remove_raft_voter
         request = (add.AddRaftVoterRequest if vote else remove.RemoveRaftVoterRequest)(
             cluster_id=None, voter_id=replica.node, voter_directory_id=replica.directory
@@ -190,12 +194,12 @@ class SimClient(Client):
         return await records.produce(self, where, batch, transactional_id=self.transactional_id)
 
     async def pipeline(self, topic: str, partition: int, batches: list[bytes]) -> list[int]:
-        """Write batches of an idempotent producer as libraries do; returns base offsets, -1 where
-        it has given up.
+        """Send an idempotent producer's batches without waiting in between, as client libraries do.
+        Return their base offsets, with -1 where the client gave up.
 
         All are sent at once on one connection. If some fail, the client waits for all responses
-        before it sends those again, in order. It is a refusal if a batch is out of order although
-        no earlier one is missing.
+        before it sends those again, in order. OUT_OF_ORDER_SEQUENCE_NUMBER is raised only if no
+        earlier batch has failed, because after a failure it is expected.
         """
         bases, leader = [-1] * len(batches), LeaderDestination(topic, partition)
 
@@ -216,8 +220,10 @@ class SimClient(Client):
     async def _send_missing(
         self, leader: LeaderDestination, batches: list[bytes], bases: list[int]
     ) -> None:
-        """Send the batches without an offset, and record the new offsets. Raises a refusal, or else
-        the first error."""
+        """Send the batches whose entry in `bases` is still -1, and record their offsets there.
+
+        If any fail, raise the first error that is not retriable, or else the first error.
+        """
         address = (await self.look_up(leader)).address
         connection = await self.connect(address)
         where, version = (
@@ -252,7 +258,8 @@ class SimClient(Client):
     # --- reading
 
     async def fetch(self, topic: str, partition: int, offset: int) -> FetchedPartition:
-        """Batches from the one that contains `offset` on; none if there are none in time."""
+        """Fetch batches, beginning with the one that contains `offset`. The result has none if none
+        arrive within `fetch_wait_ms`."""
         where = TopicPartition(topic, partition)
         part = await records.fetch(
             self, where, offset, wait_ms=self.fetch_wait_ms, committed=self.read_committed

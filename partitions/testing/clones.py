@@ -12,13 +12,17 @@ _STEP_US = 5_000
 
 
 class ClonedCluster:
-    """It has a network of its own, and its clock follows the original's."""
+    """A second cluster that runs on snapshots of the original's disks, and shares its object store.
+
+    It has a network of its own, and its clock follows the original's.
+    """
 
     def __init__(self, original: SimCluster, random: Random, *, frozen: bool = True) -> None:
         """Take the snapshots of all running brokers, at one moment."""
         self.cluster = SimCluster(original.seed, len(original.brokers), whole_trace=False)
         self.changes: list[str] = []
-        """The keys that it has written or removed, except in its proofs of the object store."""
+        """These are the object keys that the clone has written or deleted, except the cluster's
+        marker and the objects with which it tests the store."""
         self.removed: list[str] = []
         self._original = original
         self._has_ended = False
@@ -34,12 +38,13 @@ class ClonedCluster:
         bucket.on_change = self._changed
 
     def start(self) -> None:
-        """From now on it runs whenever the original's simulation does."""
+        """Start the cloned brokers. From now on they advance whenever the original's simulation
+        does."""
         self._keep_pace()
         self.cluster.start()
 
     def end(self) -> None:
-        """Its time stands still from now on."""
+        """Freeze the clone: its virtual time no longer advances."""
         self._has_ended = True
 
     def _keep_pace(self) -> None:

@@ -29,7 +29,11 @@ class Stuck(Exception):
 
 
 class SimCluster:
-    """Brokers 1..`nodes`; `voters` form the metadata quorum, by default all of them."""
+    """A cluster of real brokers on virtual time, numbered from 1 to `nodes`. They are formatted,
+    but not started.
+
+    `voters` form the metadata quorum; by default all brokers do.
+    """
 
     def __init__(
         self,
@@ -40,7 +44,7 @@ class SimCluster:
         settings: dict[str, str] | None = None,
         whole_trace: bool = True,
     ) -> None:
-        """`settings` override `broker.SETTINGS`."""
+        """Create and format the brokers. `settings` override `broker.SETTINGS`."""
         self.seed = seed
         self.world = SimWorld(seed, whole_trace=whole_trace)
         self.reactor = self.world.reactor
@@ -48,7 +52,7 @@ class SimCluster:
         self.brokers = {node: SimBroker(self.world, node, settings) for node in range(1, nodes + 1)}
         self.bootstrap = [address_of(node) for node in self.brokers]
         self.damaged: set[tuple[int, str, int]] = set()
-        """(node, topic, partition) of replicas with files changed by `damage`."""
+        """This has the (node, topic, partition) of each replica that `damage` has corrupted."""
         self._addresses = count(CLIENT_ADDRESS_FIRST)
         for broker in self.brokers.values():
             broker.format([self.brokers[node] for node in voters or self.brokers])
@@ -64,7 +68,7 @@ class SimCluster:
         return other
 
     def start(self) -> None:
-        """Start every broker that is not running, nor kept down."""
+        """Start every broker that is not running, unless it is marked as `kept_down`."""
         for broker in self.brokers.values():
             if not broker.running and not broker.kept_down:
                 broker.start()
@@ -80,7 +84,7 @@ class SimCluster:
     def transactional_producer(
         self, transactional_id: str, version: int = 2, timeout_ms: int = 60_000
     ) -> TransactionalProducer:
-        """See `TransactionalProducer`."""
+        """Return a new transactional producer that uses transaction protocol `version` 1 or 2."""
         nodes = list(self.brokers)
         return TransactionalProducer(self.network(), nodes, transactional_id, version, timeout_ms)
 
@@ -104,13 +108,14 @@ class SimCluster:
         return result.value
 
     def sleep(self, delay_us: int) -> Promise[None]:
-        """For coroutines: `await cluster.sleep(us)`."""
+        """Return a promise that is resolved after `delay_us` of virtual time, for a coroutine to
+        await."""
         return sleep(self.reactor, delay_us)
 
     # --- inspection
 
     def running(self) -> list[SimBroker]:
-        """Brokers with a process, by node."""
+        """Return the brokers that are running, in the order of their node ids."""
         return [broker for broker in self.brokers.values() if broker.running]
 
     def replicas(self, topic: str, partition: int) -> dict[int, PartitionReplica]:
@@ -160,7 +165,8 @@ class SimCluster:
     # --- faults
 
     def damage(self, node: int, topic: str, partition: int, random: Random) -> bool:
-        """Flip a bit in a file of a partition's replica; False if none is within reach."""
+        """Flip a bit in a segment or sidecar file of a replica. Return False if there is no
+        accessible file with data."""
         disk = self.brokers[node].disk
         sizes = {}
         with suppress(NotADirectoryError, PermissionError):

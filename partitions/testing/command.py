@@ -19,25 +19,27 @@ R = TypeVar("R", bound=wire.Response)
 
 
 class Killed(BaseException):
-    """Unwinds a killed command. Each further call raises it again, so no cleanup has an effect."""
+    """This unwinds the coroutines of a killed command. Each further call raises it again, so
+    cleanup code has no effect."""
 
 
 class SimCommand(SimNetwork):
-    """The network and the object store of one command."""
+    """The simulated process of a command, such as a backup. It provides the network and the object
+    store, and can be killed at any request."""
 
     def __init__(self, cluster: SimCluster, bucket: MemoryBucket | None = None) -> None:
         super().__init__(cluster.world, cluster.new_address())
         self.is_killed = False
         self.calls = 0
-        """Its requests to brokers and to the object store."""
+        """This counts the command's requests to brokers and to the object store."""
         self.killed_at_call: int | None = None
         self.clock_error_ms = 0
-        """The wall clock of its machine is this far ahead."""
+        """The wall clock of the command's machine is this far ahead."""
         self._object_store = MemoryObjectStore(self.process, bucket or MemoryBucket())
         self._connections: list[SimConnection] = []
 
     def client(self, cluster: SimCluster) -> Client:
-        """A client with about the patience of the commands."""
+        """Return a client whose timeout and retries are about those of the real commands."""
         return Client(
             self, cluster.bootstrap, timeout_s=3, retry=RetryPolicy(6, wait_for_cluster=True)
         )
@@ -46,18 +48,23 @@ class SimCommand(SimNetwork):
         return super().wall_ms() + self.clock_error_ms
 
     async def kill(self) -> None:
-        """End the process. Requests that are on their way may still arrive."""
+        """Kill the command and close its connections. Requests that are in flight may still
+        arrive."""
         self.is_killed = True
         for connection in self._connections:
             connection.close()
 
     async def if_alive(self) -> None:
-        """Only returns to a process that lives."""
+        """Raise Killed if the command has been killed."""
         if self.is_killed:
             raise Killed
 
     async def calling(self, name: str) -> None:
-        """A request of this API, or this operation of the object store, is about to be sent."""
+        """Count a request that is about to be sent, and kill the command if it is number
+        `killed_at_call`.
+
+        `name` is the Kafka API or the object store's operation.
+        """
         self.calls += 1
         if self.calls == self.killed_at_call:
             await self.kill()

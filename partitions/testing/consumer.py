@@ -24,8 +24,8 @@ class SimConsumer:
 
     def __init__(self, client: SimClient, topic: str, partitions: int) -> None:
         self.values: dict[int, list[bytes | None]] = {number: [] for number in range(partitions)}
-        """Values by partition; the index is the offset; None for a marker, for a record that was
-        aborted, and for one that was deleted before it was read."""
+        """These are the values read from each partition, indexed by offset. None stands for a
+        transaction marker, an aborted record, or a record that was deleted before it was read."""
         self.starts = dict.fromkeys(range(partitions), 0)
         """The last known log start by partition."""
         self._client = client
@@ -33,14 +33,20 @@ class SimConsumer:
         self._marks = dict.fromkeys(range(partitions), 0)
         """The last known high watermark by partition."""
         self._ends = dict.fromkeys(range(partitions), 0)
-        """The last known end of what this consumer may read."""
+        """For each partition, this is the last known high watermark, or the last stable offset
+        under `read_committed`."""
 
     def is_behind(self, partition: int) -> bool:
-        """Were there more records at the last fetch?"""
+        """Return whether the last fetch showed that the partition has more records than were
+        read."""
         return len(self.values[partition]) < self._ends[partition]
 
     async def poll(self, partition: int) -> None:
-        """Fetch once. Raises WatermarkWentBack, AssertionError."""
+        """Fetch once from a partition, and add the values.
+
+        Raise WatermarkWentBack or another AssertionError if the response contradicts an earlier
+        one.
+        """
         values = self.values[partition]
         try:
             fetched = await self._client.fetch(self._topic, partition, len(values))
@@ -61,7 +67,8 @@ class SimConsumer:
         assert len(values) <= end, "records above the high watermark or the last stable offset"
 
     def _watch(self, partition: int, fetched: FetchedPartition) -> int:
-        """Check that no end of the log goes back. Returns the last one."""
+        """Check that high watermark, last stable offset and log start have not gone back. Return
+        the offset up to which this consumer may read."""
         end = fetched.high_watermark
         if self._client.read_committed:
             end = fetched.last_stable_offset
@@ -99,7 +106,8 @@ class SimConsumer:
 
 
 def visible(data: bytes, aborted: Sequence[tuple[int, int]]) -> Iterator[Record]:
-    """All records; those of markers and of the `aborted` transactions have no value."""
+    """Yield all records of the fetched batches, with the value None for transaction markers and
+    aborted records."""
     for _, batch, is_visible in with_visibility(data, aborted):
         for record in iter_records(batch):
             yield record if is_visible else record._replace(value=None)

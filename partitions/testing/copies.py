@@ -19,7 +19,8 @@ _POLL_US = 20_000
 
 
 class Violation(AssertionError):
-    """An invariant does not hold. With a `detail`, `name` is the anomaly that a verdict reports."""
+    """A check raises this when an invariant is broken. If `detail` is given, a verdict reports the
+    anomaly under `name`."""
 
     def __init__(self, name: str, detail: str = "") -> None:
         super().__init__(detail or name)
@@ -43,8 +44,11 @@ def entries(replica: PartitionReplica, index: int) -> Iterator[bytes]:
 
 
 def fingerprint(replica: PartitionReplica, index: int, offset: int) -> tuple[int, int, int, str]:
-    """(log start, last index, end offset, hash of the entries from `index` on and of the consumers'
-    bytes from `offset` on)."""
+    """Summarize a replica for comparison, as (log start offset, last index, end offset, hash).
+
+    The hash covers the Raft entries from `index` on, and the bytes that consumers get from `offset`
+    on.
+    """
     digest = sha256()
     for data in entries(replica, index):
         digest.update(data)
@@ -69,8 +73,12 @@ def _end_of(data: bytes) -> int:
 
 
 async def settle(cluster: SimCluster, topic: str, partitions: int) -> None:
-    """Wait until every replica has all entries of its leader, committed, at the same time: brokers
-    write to internal topics at any time. Raises Violation."""
+    """Wait until all replicas of the topic have all of their leader's entries, committed. Raise
+    Violation after a timeout.
+
+    All partitions must be in that state at the same moment, because brokers write to internal
+    topics at any time.
+    """
     give_up = cluster.reactor.now_us() + SETTLE_US
     while waiting := [n for n in range(partitions) if not _settled(cluster, topic, n)]:
         if cluster.reactor.now_us() > give_up:
@@ -136,7 +144,8 @@ def check_copies(cluster: SimCluster, topic: str, partitions: int) -> None:
 
 
 def check_loops(cluster: SimCluster) -> None:
-    """Check that no broker's event loop has waited for a read from the disk."""
+    """Check that no broker's event loop has blocked on reading from the disk or on deleting
+    committed segments."""
     for broker in cluster.brokers.values():
         if broker.waits_for_disk:
             raise Violation(

@@ -9,13 +9,14 @@ from partitions.testing.network import address_of
 from partitions.testing.world import node_of
 
 HEALED_US = 5_000_000
-"""Time limit of the recovery after a network partition of any length."""
+"""A cluster must recover within this time after a network partition heals, however long that
+lasted."""
 _POLL_US = 20_000
 
 
 async def check_leaders(cluster: SimCluster, topic: str, partitions: int) -> None:
-    """Check that every running broker returns the actual leaders, with an address. Raises
-    Violation."""
+    """Raise Violation unless every running broker's Metadata response names the actual leaders,
+    with their addresses."""
     client = cluster.client()
     client.retry = NO_RETRY
     for broker in cluster.running():
@@ -32,7 +33,8 @@ async def check_leaders(cluster: SimCluster, topic: str, partitions: int) -> Non
 
 
 async def _leaders(client: Client, node: int, topic: str) -> dict[int, int]:
-    """The brokers at the addresses that `node` gives for the leaders, by partition."""
+    """Request metadata from `node`, and return for each partition the broker at its leader's
+    address. Return nothing if the request fails."""
     try:
         metadata = await client.metadata([topic], address_of(node))
     except ClientError:
@@ -43,7 +45,8 @@ async def _leaders(client: Client, node: int, topic: str) -> dict[int, int]:
 
 
 async def check_healed(cluster: SimCluster, topic: str, partitions: int) -> None:
-    """Check that the cluster has recovered HEALED_US after the heal. Raises Violation."""
+    """Wait until all brokers agree on the controller, the live brokers and the leaders. Raise
+    Violation if that takes longer than HEALED_US."""
     give_up = cluster.reactor.now_us() + HEALED_US
     while (missed := await _missed(cluster, topic, partitions)) is not None:
         if cluster.reactor.now_us() > give_up:

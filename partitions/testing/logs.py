@@ -1,4 +1,4 @@
-"""Log output of simulated brokers."""
+"""Silences the log output of simulated brokers."""
 
 from __future__ import annotations
 

@@ -1,8 +1,8 @@
-"""A broker's connections to its peers over virtual streams, in place of `raftlog.host.mesh`.
+"""Connects a simulated broker to its peers over virtual streams, in place of `raftlog.host.mesh`.
 
-One of a pair dials (`raftlog.engine.network.dialing`), one stream for each connection, with the
-real handshake; a peer is connected when both are up, and when one breaks both are closed. Frames
-are split with FrameSplitter.
+One broker of each pair dials (`raftlog.engine.network.dialing`). It opens a control and a bulk
+connection, each with the real handshake. A peer counts as connected when both are up, and when one
+breaks both are closed.
 """
 
 from __future__ import annotations
@@ -41,16 +41,16 @@ UNDELIVERED_MAX = 10_000
 
 
 class PeerEvents(Protocol):
-    """The receiver of the mesh's events."""
+    """The callbacks by which a simulated mesh tells its broker about peers and their frames."""
 
     def peer_connected(self, replica: ReplicaId) -> None:
-        """Both connections to `replica` are up."""
+        """Handle a peer whose control and bulk connections are now both up."""
 
     def peer_disconnected(self, replica: ReplicaId) -> None:
-        """At least one connection to `replica` is closed."""
+        """Handle a peer that has lost at least one of its two connections."""
 
     def receive(self, replica: ReplicaId, frame: memoryview) -> None:
-        """A complete frame has arrived."""
+        """Handle a complete frame from a peer."""
 
 
 @dataclass(slots=True, eq=False)
@@ -84,7 +84,8 @@ class SimMesh:
         voters: frozenset[int],
         address: int,
     ) -> None:
-        """`voters`: the nodes whose addresses are in every broker's properties."""
+        """Create a mesh that is not listening yet. `voters` are the nodes whose addresses are in
+        every broker's `meta.properties`."""
         self._world = world
         self._process = process
         self._me = me
@@ -94,10 +95,10 @@ class SimMesh:
         self._links: dict[int, _Link] = {}
         self._dialled: dict[int, None] = {}
         self.refused: dict[int, str] = {}
-        """Reasons of refused handshakes, by node."""
+        """For each node, this has the reason why its latest refused handshake was refused."""
         self.identities = Identities(me, lambda node: node in self.connected())
         self.events: PeerEvents
-        """Set this before `start`."""
+        """This receives the peers' connections and frames. Set it before calling `start`."""
 
     def start(self) -> None:
         """Start to accept connections."""
@@ -117,7 +118,7 @@ class SimMesh:
         return any([self._is_peer(mine, theirs, None), other._is_peer(theirs, mine, None)])
 
     def connected(self) -> list[int]:
-        """Nodes with both connections up."""
+        """Return the ids of the peers to which both connections are up."""
         return sorted(node for node, link in self._links.items() if link.up)
 
     def send(self, node: int, buffers: list[Buffer], *, bulk: bool) -> None:
@@ -137,18 +138,21 @@ class SimMesh:
             self._take_down(link)
 
     def answers(self, node: int) -> bool:
-        """Does the peer's kernel respond? It does even if the process is paused."""
+        """Return whether the peer's machine is reachable. Its kernel responds even if the process
+        is paused."""
         is_cut = self._world.network.is_cut
         return not (is_cut(self._address, node) or is_cut(node, self._address))
 
     def refuses(self, node: int) -> bool:
-        """Does the peer's kernel refuse connections?"""
+        """Return whether the peer's machine is reachable, but no process listens on its peer
+        port."""
         return self.answers(node) and not self._world.streams.is_listening(node, PEER_PORT)
 
     # --- dialling and accepting
 
     def _dial(self, dial: _Dial) -> None:
-        """One connection attempt; connections established after CONNECT_US are closed."""
+        """Try once to connect. An attempt that takes longer than CONNECT_US fails, and its
+        connection is closed if it still arrives."""
         waiting = True
 
         def ended(stream: Stream[bytes] | None) -> None:

@@ -25,7 +25,8 @@ def address_of(node: int) -> Address:
 
 
 class SimNetwork:
-    """See `Network`. `address` is the client's on the network, different from all brokers'."""
+    """Implements the Kafka client's `Network` on virtual time. The client's `address` must differ
+    from all brokers'."""
 
     def __init__(self, world: SimWorld, address: int) -> None:
         self.world = world
@@ -33,7 +34,8 @@ class SimNetwork:
         self.client_id = f"client{address}"
         self.process = world.reactor.process(f"client{address}")
         self.failures = 0
-        """How often a connection or a response did not come."""
+        """This counts the connection attempts and requests that timed out, or whose connection was
+        refused or closed."""
 
     def connection(self, address: Address) -> SimConnection:
         return SimConnection(self, node_of(address.host))
@@ -48,12 +50,14 @@ class SimNetwork:
         await sleep(self.world.reactor, round(seconds * US))
 
     async def gather(self, works: Sequence[Coroutine[Any, Any, T]]) -> list[T]:
-        """An exception of one of them ends the simulation."""
+        """Run the coroutines concurrently, and return their results. An exception in any of them
+        ends the simulation."""
         return [await task for task in [spawn(self.world.reactor, work) for work in works]]
 
 
 class _Response(Awaitable[T]):
-    """Unlike a coroutine, it need not be awaited: the caller may give up at an earlier one."""
+    """A pending response that, unlike a coroutine, need not be awaited: the caller may give up
+    after an earlier one fails."""
 
     def __init__(self, wait: Callable[[], Awaitable[T]]) -> None:
         self._wait = wait
@@ -63,7 +67,8 @@ class _Response(Awaitable[T]):
 
 
 class SimConnection:
-    """See `ClientConnection`. A request is sent by the call, so several can be in flight."""
+    """Implements `ClientConnection` over a virtual stream. `request` sends at once, without being
+    awaited, so several can be in flight."""
 
     def __init__(self, network: SimNetwork, node: int) -> None:
         self.is_closed = False

@@ -1,7 +1,7 @@
 """An object store in memory, on virtual time, that is as slow and as unreliable as a test wants.
 
-A `MemoryBucket` outlives the brokers; each of their processes has its own `MemoryObjectStore` of
-it.
+A `MemoryBucket` holds the objects, and outlives the brokers. Each broker process accesses it
+through its own `MemoryObjectStore`.
 """
 
 from __future__ import annotations
@@ -36,37 +36,40 @@ Result = TypeVar("Result")
 
 
 class Fate(NamedTuple):
-    """What becomes of one request."""
+    """The timing and the outcome that a test chooses for one request to the object store."""
 
     answer_us: int = 1000
-    """The time until `done` is called."""
+    """The caller gets its response after this time."""
     effect_us: int | None = 500
-    """The time until the store acts; None: never. With an error it may be after the answer."""
+    """The request takes effect after this time, or never if None. So a request may fail for its
+    caller, and still take effect later."""
     error: ObjectStoreError | None = None
-    """Reported instead of the result."""
+    """If set, the caller gets this error instead of the result."""
 
 
 class MemoryBucket:
-    """The objects. Tests read and change them at will."""
+    """The content of a simulated object store, which tests may read and change directly."""
 
     def __init__(self, clock: VirtualReactor | None = None) -> None:
-        """`clock` outlives the processes: with it, a write takes effect though its sender died."""
+        """Create an empty bucket. With a `clock` that outlives the processes, a write takes effect
+        even if its sender has crashed."""
         self.objects: dict[str, bytes] = {}
         self.modified_ms: dict[str, int] = {}
         self.page_objects = PAGE_OBJECTS_MAX
         self.requests: Counter[str] = Counter()
-        """By operation: put, get, copy, list, folders, delete."""
+        """This counts the requests by operation: put, get, copy, list, folders and delete."""
         self.fate: Callable[[str, str, Random], Fate] = lambda operation, key, random: Fate()
         self.on_change: Callable[[str, bytes | None], None] = lambda key, data: None
-        """Called before an object is written, or removed (None)."""
+        """This is called with the key and the data before an object is written, and with None as
+        data before it is deleted."""
         self.foreign: set[str] = set()
-        """Keys that another program has written."""
+        """Another program has written these keys, so brokers must not delete them."""
         self.vanished: set[str] = set()
         """Keys whose objects were lost once, right after their upload."""
         self.clock = clock
 
     def fail(self, error: ObjectStoreError | None) -> None:
-        """Let every request fail from now on; None: none."""
+        """Make every request fail with `error` from now on. None makes requests succeed again."""
         fate = Fate() if error is None else Fate(effect_us=None, error=error)
         self.fate = lambda operation, key, random: fate
 
@@ -80,7 +83,7 @@ class _Upload:
 
 
 class MemoryObjectStore:
-    """An `ObjectStore` of one process."""
+    """Implements `ObjectStore` for one simulated process, on a `MemoryBucket`."""
 
     def __init__(
         self,
@@ -88,13 +91,15 @@ class MemoryObjectStore:
         bucket: MemoryBucket | None = None,
         thread: Callable[[], AbstractContextManager[None]] = nullcontext,
     ) -> None:
-        """Content is read inside `thread()`."""
+        """Open the bucket, or a new one. The content of uploads is read inside `thread()`, which
+        stands for a real store's worker thread."""
         self._thread = thread
         self.bucket = MemoryBucket() if bucket is None else bucket
         self._reactor = reactor
 
     def put(self, key: str, content: Content, done: Done) -> _Upload:
-        """The content is read in the next pass, and is then on its way."""
+        """Upload an object. Its content is read in the next iteration of the event loop; after
+        that, the upload cannot be cancelled."""
         upload = _Upload()
 
         def send() -> None:
@@ -118,23 +123,24 @@ class MemoryObjectStore:
     def get(
         self, key: str, position: int, length: int, done: OnBytes, *, background: bool = False
     ) -> None:
-        """A range of an object."""
+        """Read up to `length` bytes of an object from `position`, and pass them to `done`."""
         self._request("get", key, lambda: self._read(key)[position : position + length], done)
 
     def copy(self, source: str, key: str, done: Done) -> None:
-        """A second object with the same bytes."""
+        """Copy the object `source` to `key`."""
         self._request("copy", key, lambda: self._write(key, self._read(source)), done)
 
     def list(self, folder: str, after: str, done: OnListing) -> None:
-        """A page of `MemoryBucket.page_objects`."""
+        """List up to `MemoryBucket.page_objects` objects below `folder` whose keys sort after
+        `after`."""
         self._request("list", folder, partial(self._page, folder, after), done)
 
     def folders(self, folder: str, done: OnFolders) -> None:
-        """The folders that have objects."""
+        """List the folders directly below `folder` that contain objects."""
         self._request("folders", folder, partial(self._folders, folder), done)
 
     def delete(self, keys: Sequence[str], done: Done) -> None:
-        """Remove the objects at one moment."""
+        """Delete all of these objects at the same instant. Missing ones are ignored."""
         assert len(keys) <= PAGE_OBJECTS_MAX
         self._request("delete", keys[0] if keys else "", partial(self._remove, tuple(keys)), done)
 

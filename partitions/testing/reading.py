@@ -9,7 +9,7 @@ from partitions.records import Record, iter_records, with_visibility
 
 
 async def bounds(client: Client, name: str, partition: int = 0) -> tuple[int, int]:
-    """The log start and the last stable offset."""
+    """Return a partition's log start offset and its last stable offset."""
     topic_partition = TopicPartition(name, partition)
     found = []
     for time in (offsets.EARLIEST, offsets.LATEST):
@@ -21,7 +21,8 @@ async def bounds(client: Client, name: str, partition: int = 0) -> tuple[int, in
 async def visible(
     client: Client, name: str, partition: int = 0, *, committed: bool = True
 ) -> list[Record]:
-    """The records that a consumer sees."""
+    """Return the records that a consumer sees in a partition, from the log start to the last stable
+    offset."""
     at, end = await bounds(client, name, partition)
     found = []
     while at < end:
@@ -34,5 +35,5 @@ async def visible(
 
 
 def latest(found: Iterable[Record]) -> dict[bytes | None, Record]:
-    """What a reader of a compacted topic knows at its end."""
+    """Return the latest record of each key, without keys whose latest record is a tombstone."""
     return {key: r for key, r in {r.key: r for r in found}.items() if r.value is not None}

@@ -15,19 +15,20 @@ from raftlog.testing.streams import Stream, StreamReset
 
 
 class TraceLog:
-    """A session's log, written to the trace."""
+    """A logger for a client's session that writes to the simulation's trace."""
 
     def __init__(self, world: SimWorld, node: int) -> None:
         self._world = world
         self._node = node
 
     def warning(self, event: str, **values: Any) -> None:
-        """A protocol violation of the client."""
+        """Record in the trace that a client has violated the protocol."""
         self._world.note(self._node, "warning", event, *values.values())
 
 
 class ServerConnection:
-    """A stream and its session. Bytes arrive in pieces; output is written once per pass."""
+    """Feeds a client's virtual stream to a real `KafkaSession`, and sends the session's output
+    back."""
 
     def __init__(
         self,

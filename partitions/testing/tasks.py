@@ -16,7 +16,7 @@ T = TypeVar("T")
 
 
 class Promise(Generic[T]):
-    """A future value."""
+    """A value that becomes available later on virtual time. Coroutines can await it."""
 
     __slots__ = ("_value", "_waiters", "done")
 
@@ -35,7 +35,7 @@ class Promise(Generic[T]):
             waiter()
 
     def then(self, callback: Callable[[], None]) -> None:
-        """Call back when resolved, at once if it is."""
+        """Call `callback` when the promise is resolved, or at once if it already is."""
         if self.done:
             callback()
         else:
@@ -77,7 +77,7 @@ def sleep(reactor: VirtualReactor, delay_us: int) -> Promise[None]:
 
 
 async def within(reactor: VirtualReactor, wanted: Promise[T], timeout_us: int) -> T | None:
-    """The promise's value, or None after `timeout_us`."""
+    """Wait for a promise and return its value, or return None after `timeout_us`."""
     race: Promise[T | None] = Promise()
     wanted.then(lambda: race.resolve(wanted.value))
     timer = reactor.call_at(reactor.now_us() + timeout_us, lambda: race.resolve(None))

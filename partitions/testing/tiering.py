@@ -30,22 +30,30 @@ class BucketWatch:
     """Raises Violation at the moment when an object that is needed is replaced or removed."""
 
     def __init__(self, cluster: SimCluster, topic: str) -> None:
-        """`topic` exists, and its tiering is never turned off."""
+        """Start watching the bucket. `topic` must exist, and its tiering must never be turned
+        off."""
         self.uploads = self.removals = 0
-        """Of the topic's segments."""
+        """These count the topic's segments that were uploaded to the bucket, and deleted from
+        it."""
         self._cluster = cluster
         self._bucket = cluster.world.bucket
         self._topic = topic
         self._folder = folder_of(cluster, topic)
         self.loses: Callable[[], bool] = lambda: False
-        """Whether an object that is written for the first time vanishes at once."""
+        """This decides whether a newly uploaded object is lost at once. By default none is."""
         self._written: set[str] = set()
         self._starts = Counter[str]()
-        """The highest log start that was seen, by partition's folder."""
+        """For each partition's folder in the bucket, this is the highest log start offset seen so
+        far."""
         self._bucket.on_change = self._changed
 
     def note_log_start(self, key: str) -> None:
-        """A removal is requested. It may take effect when no running broker knows its reason."""
+        """Remember the log start of the partition that `key` belongs to, when a broker requests the
+        key's deletion.
+
+        The deletion may take effect later, when no running broker knows the log start that
+        justified it.
+        """
         prefix = key.rpartition("/")[0]
         for replica in self._replicas(prefix):
             self._starts[prefix] = max(self._starts[prefix], replica.log_start_offset)
@@ -83,24 +91,25 @@ class BucketWatch:
         self._bucket.objects.pop(key, None)
 
     def _listed(self, prefix: str) -> tuple[RemoteSegment, ...]:
-        """The segments in the newest head."""
+        """Return the segments that the newest head object of a partition's manifest lists."""
         objects = self._bucket.objects
         heads = [key for key in objects if key.startswith(f"{prefix}/m") and parse_head(key)]
         return decode_head(prefix, max(heads), objects[max(heads)])[1].segments if heads else ()
 
     def close(self) -> None:
-        """Stop, before the topic is deleted."""
+        """Stop watching the bucket. Call this before the topic is deleted."""
         self._bucket.on_change = lambda key, data: None
 
 
 def folder_of(cluster: SimCluster, topic: str) -> str:
-    """The folder of a topic that a running broker knows."""
+    """Return the topic's folder in the bucket. At least one running broker must know the topic."""
     known = [broker.broker.metadata.image.topic(topic) for broker in cluster.running()]
     return topic_prefix(CLUSTER_ID, next(filter(None, known)).topic_id)
 
 
 async def stored_manifest(cluster: SimCluster, prefix: str) -> RemoteManifest | ObjectStoreError:
-    """What a restore would read now, from a copy of the bucket that never fails."""
+    """Read a partition's manifest as a restore would now, from a copy of the bucket that never
+    fails."""
     copy, found = MemoryBucket(), Promise[RemoteManifest | ObjectStoreError]()
     objects = cluster.world.bucket.objects
     copy.objects = {key: data for key, data in objects.items() if key.startswith(f"{prefix}/")}
@@ -168,7 +177,8 @@ def _fault_of_named(bucket: MemoryBucket, replica: PartitionReplica, stored: set
 
 
 def _may_stay(key: str, leader: PartitionReplica) -> bool:
-    """A leader keeps its own failed uploads until the log start has passed them."""
+    """Return whether an object that the log does not list may remain: a leader keeps its own failed
+    uploads until the log start has passed them."""
     name = parse_key(key)
     return (
         name is not None and name.term == leader.leader_epoch and name.end > leader.log_start_offset

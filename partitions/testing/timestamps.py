@@ -1,4 +1,4 @@
-"""What real producers do with timestamps, as an option of simulated ones."""
+"""Lets simulated producers set timestamps in the unusual ways that real producers do."""
 
 from __future__ import annotations
 
@@ -11,15 +11,16 @@ OLD_MS = 3 * 86_400_000
 
 
 class Timestamps(Enum):
-    """A producer's habit."""
+    """The way in which a simulated producer sets the timestamps of its records."""
 
     NOW = auto()
     OLD = auto()
-    """Records of three days ago, as in a replay or a mirror."""
+    """Records have timestamps from three days ago, as in a replay or a mirror."""
     NONE = auto()
     """Records have the timestamp -1."""
     UNSET_MAXIMUM = auto()
-    """The records have the present time, but the header says -1: Sarama before 1.45.1."""
+    """Records have the current time, but the batch header's maximum timestamp is -1, as with Sarama
+    before 1.45.1."""
 
     def of_records(self, now_ms: int) -> int:
         """The timestamp of records that are sent now."""
@@ -28,7 +29,8 @@ class Timestamps(Enum):
         return now_ms - OLD_MS if self is Timestamps.OLD else now_ms
 
     def finish(self, batch: bytearray) -> bytes:
-        """The batch as it is sent."""
+        """Return the batch's bytes, after clearing its header's timestamp if this is
+        UNSET_MAXIMUM."""
         if self is Timestamps.UNSET_MAXIMUM:
             set_create_time(batch, NO_TIMESTAMP)
         return bytes(batch)

@@ -20,7 +20,7 @@ VERSIONS_2: Final = VERSIONS | {ApiKey.PRODUCE: 12, ApiKey.TXN_OFFSET_COMMIT: 5,
 
 
 class SimCommitter(NamedTuple):
-    """Who commits offsets: a member of a group."""
+    """The consumer group member in whose name a transaction commits offsets."""
 
     group: str
     member: str = ""
@@ -28,7 +28,8 @@ class SimCommitter(NamedTuple):
 
 
 class TransactionalProducer(SimClient):
-    """After a ClientError, `end` and `start` are possible."""
+    """A simulated transactional producer. After a ClientError, the caller may still call `end` or
+    `start`."""
 
     def __init__(
         self,
@@ -38,7 +39,8 @@ class TransactionalProducer(SimClient):
         version: int = 2,
         timeout_ms: int = 60_000,
     ) -> None:
-        """`version` and `timeout_ms`: of its transactions."""
+        """Create a producer that uses transaction protocol `version` 1 or 2, with `timeout_ms` as
+        its transaction timeout."""
         super().__init__(network, nodes)
         self.transactional_id: str = transactional_id
         self.identity = ProducerIdentity()
@@ -53,12 +55,16 @@ class TransactionalProducer(SimClient):
 
     @property
     def is_unsure(self) -> bool:
-        """Version 1: a request without a response may still arrive, and act on a later transaction
-        of the same epoch. Only `start` prevents that."""
+        """Return whether an unanswered request could still arrive, and act on a later transaction.
+
+        That only happens in transaction version 1, where transactions share an epoch. Calling
+        `start` prevents it.
+        """
         return not self._implicit and self.network.failures > self._failures_at_start
 
     async def start(self) -> None:
-        """Get a new epoch, which excludes other producers with the same transactional id."""
+        """Get a new epoch with InitProducerId, which fences other producers with the same
+        transactional id."""
         request = wire.init_producer_id.InitProducerIdRequest(
             transactional_id=self.transactional_id,
             transaction_timeout=self._timeout_ms,
@@ -71,7 +77,8 @@ class TransactionalProducer(SimClient):
         self._failures_at_start = self.network.failures
 
     async def add(self, partitions: Iterable[tuple[str, int]]) -> None:
-        """The transaction is going to write to these partitions."""
+        """Add partitions to the transaction before writing to them. Only version 1 sends a request
+        for that."""
         fresh = sorted({each for each in partitions if each not in self._added})
         self._added.update(fresh)
         if self._implicit or not fresh:
@@ -124,7 +131,8 @@ class TransactionalProducer(SimClient):
         await self.request(group, request)
 
     async def end(self, *, commits: bool) -> None:
-        """Commit or abort. The next transaction may begin then."""
+        """Commit or abort the current transaction, unless it is empty. The next one may begin
+        afterwards."""
         if not self._added:
             return
         request = wire.end_txn.EndTxnRequest(

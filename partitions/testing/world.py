@@ -17,7 +17,8 @@ PEER_PORT = 9093
 KAFKA_PORT = 9092
 LISTENER = "PLAINTEXT"
 GIVE_UP_US = 900_000_000
-"""Time-out of a connection over a cut link: as on Linux, longer than any test."""
+"""A connection over a cut link is reset after this time, which is longer than any test, as on
+Linux."""
 _SPLIT = 0.125
 
 
@@ -36,7 +37,7 @@ class SimWorld:
         )
         self.trace = Trace(whole=whole_trace)
         self.bucket = MemoryBucket(self.reactor)
-        """What is behind every URL of an object store."""
+        """Every object store URL in the cluster's settings leads to this bucket."""
         self.endings: list[tuple[int, str]] = []
         """The address and the reason of each broker that has ended its own process."""
         self.bad_messages: list[tuple[int, str]] = []
@@ -44,13 +45,15 @@ class SimWorld:
         self._leaders: dict[tuple[int, int], int] = {}
 
     def for_another_cluster(self) -> SimWorld:
-        """The same world for groups with the same numbers, and other leaders."""
+        """Return a world that shares this one's clock and network, but tracks the leaders of its
+        Raft groups separately."""
         other = copy(self)
         other._leaders = {}
         return other
 
     def rewind(self) -> None:
-        """The cluster has gone back in time, so its terms may get other leaders."""
+        """Forget who led which term, after the cluster has gone back to an earlier state and may
+        elect other leaders."""
         self._leaders.clear()
 
     def note(self, address: int, word: str, *details: object) -> None:

@@ -1,4 +1,4 @@
-"""Public test kit for applications on raftlog: virtual time, network and disk, and a checker.
+"""This is the public test kit of raftlog: virtual time, network and disk, and an invariant checker.
 
 A simulation is one heap of callbacks, without threads. Everything that could differ between two
 runs (time, randomness, packet order, the effects of a power loss) comes from the seed, so that one
@@ -21,12 +21,20 @@ Rules:
 - Simulations run the production code (`simulation`); the checker observes it from outside
   (`invariants`).
 - Faults are drawn per seed (`simulation.options`): a few kinds per run, all kinds over many runs.
-- Rare code paths are counted (`SeedResult.probes`): a sweep that never truncated a log proves
-  nothing about truncation.
+- Rare code paths are counted (`SeedResult.probes`): a sweep of seeds that never truncated a log
+  proves nothing about truncation.
 
-Where to start reading: `reactor` (time), `disk`, `network`; then `simulation`, which runs many
-seeds, and `shrinking`, which minimizes a failure. Applications that embed raftlog start with
-`service`: a replicated service of several nodes in one thread.
+Modules and folders, in the order of reading:
+
+- `reactor` has virtual time and processes; `busy_process` adds a process whose work takes time.
+- `disk` simulates a file system that can lose power; `disk_nodes` has its files and directories.
+- `network` carries packets, and `streams` carries TCP-like connections over the same links.
+- `simulation` runs Raft clusters from seeds, `invariants` checks them, and `shrinking` minimizes a
+  failure. `__main__` is their command line.
+- `service` runs a replicated service of several nodes in one thread. Applications that embed
+  raftlog start there.
+- `memory` is a Raft log in memory.
+- `thresholds` gives the limits in the code tiny values, so that short tests reach them.
 """
 
 from __future__ import annotations

@@ -28,7 +28,7 @@ SCHEDULE_MIB_MAX = 64
 
 
 def main(arguments: list[str] | None = None) -> int:
-    """Parse the command line and run it; returns the exit code."""
+    """Run the command line, and return the exit code."""
     parser = _parser()
     given = parser.parse_args(arguments)
     if given.trace and given.seed is None:
@@ -118,7 +118,7 @@ def _run_one(options: SimOptions, given: argparse.Namespace) -> int:
 
 
 def _shrink(options: SimOptions, failed: FailedSeed, given: argparse.Namespace) -> None:
-    """Shrink the failure and print it; write it to the file of --save."""
+    """Shrink the failure, print the result, and write it to the file that --save names, if any."""
     if given.no_shrink:
         return
     print(f"shrinking seed {failed.seed} ...", file=sys.stderr, flush=True)
@@ -130,7 +130,10 @@ def _shrink(options: SimOptions, failed: FailedSeed, given: argparse.Namespace) 
 
 
 def _read_schedule(path: Path) -> str:
-    """Its text, in UTF-8 or marked UTF-16. `metadata.input.files` is above this package."""
+    """Read a schedule in UTF-8, or in UTF-16 with a byte order mark.
+
+    `metadata.input.files` reads such files too, but raftlog must not import it.
+    """
     with open(os.path.expanduser(path), "rb") as file:
         data = file.read(SCHEDULE_MIB_MAX * 2**20 + 1)
     if len(data) > SCHEDULE_MIB_MAX * 2**20:

@@ -14,9 +14,10 @@ from raftlog.testing.reactor import Callback, VirtualProcess
 
 
 class BusyProcess(VirtualProcess):
-    """Made by `VirtualReactor.process(..., kind=BusyProcess)`. Work takes no time until `charge`.
+    """A virtual process that is busy for a while after each callback, once `charge` was called.
 
-    Its storage threads are not delayed, but their results are queued like other callbacks.
+    Create it with `VirtualReactor.process(..., kind=BusyProcess)`. Its storage threads are not
+    delayed, but their results are queued like other callbacks.
     """
 
     __slots__ = ("_arrived", "_before", "_done", "_each_us", "_free_us", "_own", "_works")
@@ -26,7 +27,7 @@ class BusyProcess(VirtualProcess):
         self._done: Callable[[], int] = lambda: 0
         self._before = self._each_us = 0
         self._free_us = 0
-        """When the current work ends, in the reactor's time."""
+        """The process is busy until this time, by the reactor's clock."""
         self._own: deque[Callback] = deque()
         self._arrived: deque[Callback] = deque()
         self._works = False
@@ -36,7 +37,7 @@ class BusyProcess(VirtualProcess):
         self._done, self._before, self._each_us = done, done(), each_us
 
     def deliver_at(self, when_us: int, callback: Callback) -> None:
-        """An event from outside (a packet) at the reactor's time `when_us`."""
+        """Queue an event from outside, such as a packet, at the reactor's time `when_us`."""
         super()._post(when_us, lambda: self._take(self._arrived, callback))
 
     def _post(self, when_us: int, callback: Callback) -> None:

@@ -36,29 +36,31 @@ from raftlog.types import Buffer
 __all__ = ["SECTOR_BYTES", "PowerCut", "VirtualDisk", "VirtualFile"]
 
 UNLIMITED_BYTES = 1 << 40
-"""The reported size of a disk without a capacity limit."""
+"""A disk without a capacity limit reports this size."""
 
 
 class PowerCut(BaseException):
-    """Raised by the call at which a test lets the power fail. No code must catch it."""
+    """The disk call in which a test lets the power fail raises this. The code under test must not
+    catch it."""
 
 
 class Faults:
-    """Injected errors, by kind and number of the call. Set by `VirtualDisk.fail_*`."""
+    """The errors that `VirtualDisk.fail_*` has planned for future disk calls, by kind of call."""
 
     __slots__ = ("pending", "raised")
 
     def __init__(self) -> None:
         self.pending: dict[str, list[tuple[int, int]]] = {}
         self.raised: list[str] = []
-        """The kind of each call that has failed."""
+        """This lists the kind, such as "sync", of each call that has failed with an injected
+        error."""
 
     def add(self, kind: str, nth: int, code: int) -> None:
-        """The `nth` call of `kind` from now on (1: the next) fails with errno `code`."""
+        """Make the `nth` call of `kind` from now on (1 is the next) fail with errno `code`."""
         self.pending.setdefault(kind, []).append((nth, code))
 
     def check(self, kind: str) -> None:
-        """Count a call, and raise if it is one that is to fail."""
+        """Count a call of this kind, and raise OSError if an error was planned for it."""
         waiting = self.pending.pop(kind, [])
         later = [(nth - 1, code) for nth, code in waiting if nth > 1]
         if later:
@@ -77,7 +79,8 @@ class VirtualFile:
     def __init__(self, disk: VirtualDisk, inode: Inode, path: str = "") -> None:
         self.path = path
         self._missed = (0, 0)
-        """The last read that `pread_nowait` could not do."""
+        """This is the (length, offset) of the last read that `pread_nowait` missed in the page
+        cache."""
         self._disk = disk
         self._inode = inode
         self._incarnation = disk.incarnation
@@ -106,8 +109,11 @@ class VirtualFile:
         disk.count("write")
 
     def pwrite_direct(self, buffers: Sequence[Buffer], offset: int) -> None:
-        """Write, and make the whole pages cold. They are at risk like others: a disk has a cache
-        too, and the file's size is not durable."""
+        """Write like O_DIRECT: the fully written pages leave the page cache.
+
+        A crash can still lose them before a sync, because a disk has a cache too, and the file's
+        size is not durable.
+        """
         self.pwrite(buffers, offset)
         page_bytes, end = self._disk.page_bytes, offset + sum(map(len, buffers))
         self._inode.cold.update(range(-(-offset // page_bytes), end // page_bytes))
@@ -123,14 +129,16 @@ class VirtualFile:
         self._inode.write(data, offset)
 
     def pread(self, length: int, offset: int) -> bytes:
-        """Read; cold pages come from the disk."""
+        """Read bytes, and load evicted pages back into the page cache unless `keeps_pages` is
+        off."""
         inode = self._inode
         if inode.cold and self._from_disk(length, offset) and self._disk.keeps_pages:
             inode.cold.difference_update(inode.pages(length, offset))
         return self._read(length, offset)
 
     def pread_nowait(self, length: int, offset: int) -> bytes | None:
-        """Read from the page cache; None if a page is cold."""
+        """Read from the page cache only. Return None if the read would have to wait for the
+        disk."""
         self._check()
         if self._inode.cold and self._is_cold(length, offset):
             self._missed = length, offset
@@ -140,7 +148,7 @@ class VirtualFile:
         return self._read(length, offset)
 
     def pread_once(self, length: int, offset: int) -> bytes:
-        """Read, and make the pages cold."""
+        """Read bytes, and then evict their pages from the page cache."""
         self._from_disk(length, offset)
         self._inode.cold.update(self._inode.pages(length, offset))
         return self._read(length, offset)
@@ -166,7 +174,11 @@ class VirtualFile:
             return bytes(content[offset : offset + length])
 
     def sync(self) -> None:
-        """Make the content and size durable, or (injected) fail and lose them silently."""
+        """Make the file's content and size durable.
+
+        After an injected failure the pages count as clean, as on Linux, so a second sync succeeds
+        without making them durable.
+        """
         self._check()
         self._disk.count("sync")
         self._disk.on_sync(self.path)
@@ -179,14 +191,14 @@ class VirtualFile:
         self._inode.synced()
 
     def truncate(self, size: int) -> None:
-        """Truncate or extend; at risk until synced."""
+        """Truncate or extend the file. A crash can undo that until the file is synced."""
         self._check()
         self._disk.faults.check("write")
         self._inode.truncate(size)
         self._disk.count("truncate")
 
     def size(self) -> int:
-        """Current length."""
+        """Return the file's length in bytes, including unsynced changes."""
         self._check()
         return len(self._inode.content)
 
@@ -213,21 +225,24 @@ class VirtualDisk:
         self.syncs = 0
         self.written_bytes = 0
         self.direct_bytes = 0
-        """The part of them that was given to `pwrite_direct`."""
+        """This counts the share of `written_bytes` that went through `pwrite_direct`."""
         self.wall_ms: Callable[[], int] = int
-        """The clock for `modified_ms`; always 0 unless it is set."""
+        """This clock gives files their modification time. By default it always returns 0."""
         self.capacity_bytes: int | None = None
-        """Sum of file lengths at which writes fail with ENOSPC; None: unlimited."""
+        """Writes fail with ENOSPC once the files' lengths add up to this. None means no limit."""
         self.open_files = 0
         self.descriptors_max: int | None = None
-        """Open files at which calls that need a descriptor fail with EMFILE; None: unlimited."""
+        """With this many files open, calls that need a descriptor fail with EMFILE. None means no
+        limit."""
         self.forbidden: set[str] = set()
-        """Files and directories with a wrong owner or mode: using them, or anything below them,
+        """These paths act as if their owner or mode were wrong: using them, or anything below them,
         fails with EACCES. Files that are open already still work."""
         self.keeps_pages = True
-        """False: cold pages stay cold when they are read, as under pressure for memory."""
+        """If False, a read does not bring evicted pages back into the page cache, as under memory
+        pressure."""
         self.tells_pages = True
-        """False: `pread_nowait` finds no page, as on a file system with a cache of its own."""
+        """If False, `pread_nowait` misses every page, as on a file system with a cache of its
+        own."""
         self.cold_reads = 0
         self.on_cold_read: Callable[[str], object] = len
         """Called with the path whenever a read waits for the disk."""
@@ -235,37 +250,43 @@ class VirtualDisk:
         """Called with the path whenever a file is synced."""
         self.handles: Counter[Inode] = Counter()
         self._unlinked: set[Inode] = set()
-        """Open files without a name."""
+        """These files have been deleted, but are still open."""
         self.on_unlink: Callable[[str], object] = len
         self.on_last_close: Callable[[str], object] = len
-        """Called with the path when a file loses its name, and when such a file is closed for the
-        last time. The later of the two frees its space, which takes long."""
+        """`on_unlink` is called with the path when a file is deleted, and `on_last_close` when a
+        deleted file is closed for the last time. On a real disk, the later of the two frees the
+        file's space, which takes long."""
         self.on_call: Callable[[], object] | None = None
-        """Called wherever the power could fail."""
+        """This is called in every disk call in which the power could fail."""
         self.cut_at_call: int | None = None
-        """Raise PowerCut in this call (counted in `calls`); the test then calls `crash()`."""
+        """The disk raises PowerCut when `calls` reaches this number. The test then calls
+        `crash()`."""
 
     # Faults ---------------------------------------------------------------------------
 
     def fail_sync(self, nth: int = 1, code: int = errno.EIO) -> None:
-        """The nth file sync from now fails (1: the next)."""
+        """Make the nth file sync from now fail (1 is the next)."""
         self.faults.add("sync", nth, code)
 
     def fail_sync_directory(self, nth: int = 1, code: int = errno.EIO) -> None:
-        """The nth directory sync from now fails."""
+        """Make the nth directory sync from now fail (1 is the next)."""
         self.faults.add("sync_directory", nth, code)
 
     def fail_write(self, nth: int = 1, code: int = errno.EIO) -> None:
-        """The nth write from now fails and writes nothing."""
+        """Make the nth write from now fail without writing anything (1 is the next)."""
         self.faults.add("write", nth, code)
 
     def fail_read(self, nth: int = 1, code: int = errno.ENOMEM) -> None:
-        """The nth read of cold pages from now fails, among those that `pread_nowait` missed."""
+        """Make the nth read from now fail, counting only the retries of reads that `pread_nowait`
+        missed in the page cache."""
         self.faults.add("read", nth, code)
 
     def evict(self, path: str = "", share: float = 1.0) -> None:
-        """Make this share of the pages cold, in a file or in all files below a directory. With 0,
-        none is cold any more."""
+        """Evict a share of the pages of a file, or of all files below a directory, from the page
+        cache.
+
+        A share of 0 does the opposite, and puts all these pages into the cache.
+        """
         parent, name = self._parent(path) if path else (None, "")
         nodes = [self.root if parent is None else parent.entries.get(name)]
         while nodes:
@@ -283,7 +304,7 @@ class VirtualDisk:
         return len(self._inode(path).content)
 
     def is_synced(self, path: str) -> bool:
-        """Is all that was written to this file durable?"""
+        """Return whether no page of this file is waiting for a sync."""
         return not self._inode(path).at_risk
 
     def flip_bit(self, path: str, position: int, bit: int = 0) -> None:
@@ -296,8 +317,11 @@ class VirtualDisk:
         self._inode(path).unreadable = True
 
     def copy(self, random: Random, *, frozen: bool = True) -> VirtualDisk:
-        """A snapshot of the volume: all that was written so far, and durable. Unless the file
-        system is `frozen` for it, it lacks what was not synced."""
+        """Return a snapshot of the volume, on which everything is durable.
+
+        The snapshot of a `frozen` file system has all that was written so far. Otherwise it lacks
+        what was not synced.
+        """
         copy = VirtualDisk(random, self.page_bytes)
         copy.root = self.root.copy() if frozen else self.root.synced_copy()
         return copy
@@ -316,7 +340,7 @@ class VirtualDisk:
         self.cut_at_call = None
 
     def count(self, kind: str) -> None:
-        """Count a call, and raise PowerCut if it is `cut_at_call`. Earlier changes stay at risk."""
+        """Count a disk call, and raise PowerCut if it is the one that `cut_at_call` names."""
         self.calls += 1
         if kind == "sync":
             self.syncs += 1
@@ -326,11 +350,12 @@ class VirtualDisk:
             self.cut(kind)
 
     def cut(self, kind: str) -> NoReturn:
-        """Let the power fail in this call."""
+        """Raise PowerCut, as if the power failed during a disk call of this kind."""
         raise PowerCut(f"power lost in call {self.calls} ({kind})")
 
     def closed(self, inode: Inode, path: str) -> None:
-        """A file was closed."""
+        """Release a handle of a file, and call `on_last_close` if it was a deleted file's last
+        one."""
         self.handles[inode] -= 1
         if not self.handles[inode]:
             del self.handles[inode]
@@ -359,7 +384,7 @@ class VirtualDisk:
     # FileSystem -----------------------------------------------------------------------
 
     def open(self, path: str, *, create: bool = False) -> VirtualFile:
-        """Open a file. The name of a new one is at risk until its directory is synced."""
+        """Open a file. A crash can lose a newly created file until its directory is synced."""
         self._need_descriptor(path)
         parent, name = self._parent(path)
         node = parent.entries.get(name)
@@ -378,18 +403,18 @@ class VirtualDisk:
         return self.open(path)
 
     def exists(self, path: str) -> bool:
-        """True for a file or a directory."""
+        """Return whether there is a file or a directory at this path."""
         node: Inode | SimDirectory | None = self.root
         for name in _names(path):
             node = node.entries.get(name) if isinstance(node, SimDirectory) else None
         return node is not None
 
     def modified_ms(self, path: str) -> int:
-        """What `wall_ms` returned at the last write to a file."""
+        """Return the time of the last write to a file, by the clock `wall_ms`."""
         return self._inode(path).modified_ms
 
     def listdir(self, path: str) -> list[str]:
-        """Names in the directory, sorted."""
+        """Return the sorted names in a directory."""
         self._need_descriptor(path)
         return sorted(self._directory(path).entries)
 
@@ -408,7 +433,7 @@ class VirtualDisk:
             node = below
 
     def rename(self, old: str, new: str) -> None:
-        """Rename; at risk until the parent directories are synced."""
+        """Rename a file or directory. A crash can undo that until a parent directory is synced."""
         self._need_permission(old.rpartition("/")[0])
         source, old_name = self._parent(old)
         target, new_name = self._parent(new)
@@ -451,13 +476,13 @@ class VirtualDisk:
         directory.synced()
 
     def free_bytes(self) -> int:
-        """Free part of `capacity_bytes`; 1 TiB if unlimited."""
+        """Return how much of `capacity_bytes` is unused, or 1 TiB if there is no limit."""
         if self.capacity_bytes is None:
             return UNLIMITED_BYTES
         return max(0, self.capacity_bytes - self.root.used_bytes())
 
     def total_bytes(self) -> int:
-        """`capacity_bytes`; 1 TiB when unlimited."""
+        """Return `capacity_bytes`, or 1 TiB if there is no limit."""
         return UNLIMITED_BYTES if self.capacity_bytes is None else self.capacity_bytes
 
     # Paths ----------------------------------------------------------------------------

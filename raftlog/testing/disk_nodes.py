@@ -11,11 +11,18 @@ SECTOR_BYTES = 512
 
 
 class Inode:
-    """A file's content, and the durable content of each page that is at risk.
+    """A simulated file: its current content, and the old content that a crash could bring back.
 
-    `at_risk` maps a page to its durable bytes (shorter than a page, or empty, where the
-    durable file ended). `forgotten` holds the same for pages whose sync failed: no longer
-    dirty to the kernel, so that a later sync does not write them.
+    Each page is in one of three states:
+
+        state       entered by               a successful sync    a crash
+        durable     a successful sync        changes nothing      changes nothing
+        at_risk     a write                  makes it durable     keeps, drops or tears it
+        forgotten   a failed sync of it      changes nothing      keeps, drops or tears it
+
+    `at_risk` and `forgotten` map a page to its durable bytes, which are shorter than a page, or
+    empty, where the durable file ended. The kernel no longer counts a forgotten page as dirty, so
+    only a new write moves it back to `at_risk`.
     """
 
     __slots__ = (
@@ -38,21 +45,21 @@ class Inode:
         self.at_risk: dict[int, bytes] = {}
         self.forgotten: dict[int, bytes] = {}
         self.forgotten_size: int | None = None
-        """The size whose sync failed. A later sync makes it durable only if the size was set again
-        since, even to the same value."""
+        """This is the file's size when its sync failed. A later sync makes the size durable only if
+        it was set again since, even to the same value."""
         self.unreadable = False
         self.cold: set[int] = set()
-        """Pages that are not in the page cache."""
+        """These pages are not in the page cache, so reading them waits for the disk."""
 
     def copy(self) -> Inode:
-        """Another file with the current content, all of it durable."""
+        """Return a copy of the file in which all of the current content is durable."""
         copy = Inode(self.page_bytes)
         copy.content.extend(self.content)
         copy.durable_size, copy.modified_ms = len(self.content), self.modified_ms
         return copy
 
     def synced_copy(self) -> Inode:
-        """Another file with only the content that is durable."""
+        """Return a copy of the file that has only its durable content."""
         copy = self.copy()
         copy.content.extend(bytes(max(0, self.durable_size - len(self.content))))
         for page, old in {**self.forgotten, **self.at_risk}.items():
@@ -62,7 +69,7 @@ class Inode:
         return copy
 
     def pages(self, length: int, offset: int) -> range:
-        """The pages of these bytes, as far as the file has them."""
+        """Return the numbers of the pages that this byte range covers within the file."""
         end = min(offset + length, len(self.content))
         return range(offset // self.page_bytes, -(-end // self.page_bytes) if end > offset else 0)
 
@@ -123,7 +130,8 @@ class Inode:
             self.write(bytes(size - present), present)
 
     def synced(self) -> None:
-        """fdatasync succeeded: all is durable except pages forgotten by an earlier failure."""
+        """Make the file durable, as a successful fdatasync does, except pages whose earlier sync
+        failed."""
         self.at_risk.clear()
         size = len(self.content)
         if size != self.forgotten_size:
@@ -131,7 +139,7 @@ class Inode:
             self.forgotten_size = None
 
     def sync_failed(self) -> None:
-        """fdatasync failed: nothing is durable, and the kernel no longer knows it is dirty."""
+        """Mark the dirty pages as clean without making them durable, as a failed fdatasync does."""
         for page, old in self.at_risk.items():
             self.forgotten.setdefault(page, old)
         self.at_risk.clear()
@@ -139,7 +147,8 @@ class Inode:
             self.forgotten_size = len(self.content)
 
     def crash(self, random: Random) -> None:
-        """Keep, drop or tear each page at risk; keep, undo or partly undo a change of size."""
+        """Simulate a power loss: keep, drop or tear each unsynced page, and keep, undo or partly
+        undo a change of size."""
         size = self._size_after_crash(random)
         for page, old in sorted({**self.forgotten, **self.at_risk}.items()):
             self._crash_page(page, old, random)
@@ -165,6 +174,8 @@ class Inode:
         return random.randint(min(present, durable), max(present, durable))
 
     def _crash_page(self, page: int, old: bytes, random: Random) -> None:
+        # The new page survives in 40% of crashes, is lost in 40%, and is torn in 20%: only its
+        # first `kept` bytes are new.
         fate = random.random()
         if fate < 0.4:
             return
@@ -191,7 +202,8 @@ class DirectoryChange:
     ) -> None:
         self.names = names
         self.kept: bool | None = None
-        """Whether the change survived. Shared by both halves of a rename between directories."""
+        """This says whether the change survives a crash; None means undecided. Both halves of a
+        rename between directories get the same value."""
         self.counterpart = counterpart
         if counterpart is not None:
             counterpart.counterpart = self
@@ -206,7 +218,8 @@ class DirectoryChange:
 
 
 class SimDirectory:
-    """Current names (`entries`), durable names, and the changes between the two in order."""
+    """A simulated directory: its current entries, its durable entries, and the ordered changes that
+    lead from the durable ones to the current ones."""
 
     __slots__ = ("changes", "durable", "entries")
 
@@ -216,7 +229,7 @@ class SimDirectory:
         self.changes: list[DirectoryChange] = []
 
     def copy(self) -> SimDirectory:
-        """Another directory with copies of the current entries, all of them durable."""
+        """Return a deep copy of the directory in which all current entries are durable."""
         copy = SimDirectory()
         for name, node in self.entries.items():
             copy.entries[name] = node.copy()
@@ -224,7 +237,7 @@ class SimDirectory:
         return copy
 
     def synced_copy(self) -> SimDirectory:
-        """Another directory with only the names and contents that are durable."""
+        """Return a deep copy of the directory that has only the durable names and contents."""
         copy = SimDirectory()
         for name, node in self.durable.items():
             copy.entries[name] = node.synced_copy()
@@ -232,12 +245,12 @@ class SimDirectory:
         return copy
 
     def change(self, change: DirectoryChange) -> None:
-        """Apply a change, which is at risk until `synced`."""
+        """Apply a change to the entries. A crash can undo it until `synced` is called."""
         _apply(self.entries, change)
         self.changes.append(change)
 
     def synced(self) -> None:
-        """All names are durable, and so is the other half of a rename between directories."""
+        """Make all entries durable, including the other half of a rename between directories."""
         for change in self.changes:
             change.decide(True)
         self.changes.clear()
@@ -255,7 +268,7 @@ class SimDirectory:
             node.crash(random)
 
     def used_bytes(self) -> int:
-        """Sum of the lengths of all files below."""
+        """Return the total length of all files below this directory."""
         return sum(
             len(node.content) if isinstance(node, Inode) else node.used_bytes()
             for node in self.entries.values()

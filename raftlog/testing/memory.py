@@ -22,7 +22,8 @@ from raftlog.types import (
 
 
 class MemoryLog:
-    """One group's log. A host calls `compact` and `install` when it handles snapshots."""
+    """The log of one Raft group, kept in memory. Its host calls `compact` and `install` when it
+    handles snapshots."""
 
     def __init__(self, start: SnapshotMeta | Configuration, entries: Sequence[Entry] = ()) -> None:
         if isinstance(start, Configuration):
@@ -36,24 +37,27 @@ class MemoryLog:
         return self._start
 
     def last(self) -> LogPosition:
-        """The last entry's position, the snapshot's when there is none."""
+        """Return the position of the last entry, or of the snapshot if there are no entries."""
         if not self._entries:
             return self._start.position
         entry = self._entries[-1]
         return LogPosition(entry.index, entry.term, entry.end)
 
     def term(self, index: int) -> int:
-        """Term of `index`: Compacted below the snapshot, IndexError after the end."""
+        """Return the term at `index`. Raise Compacted before the snapshot, and IndexError after the
+        log's end."""
         position = self._start.position
         return position.term if index == position.index else self._at(index).term
 
     def end_offset(self, index: int) -> int:
-        """Offset after `index`; same range as `term`."""
+        """Return the offset after the entry at `index`. Raise Compacted or IndexError as `term`
+        does."""
         position = self._start.position
         return position.offset if index == position.index else self._at(index).end
 
     def read(self, low: int, high: int, max_bytes: int) -> list[Entry]:
-        """Entries low..high-1, cut after `max_bytes` of payload but at least one."""
+        """Return the entries from `low` to `high - 1` that fit in `max_bytes` of payload, but at
+        least one."""
         result = [self._at(low)]
         size = len(result[0].payload)
         for index in range(low + 1, high):
@@ -65,7 +69,7 @@ class MemoryLog:
         return result
 
     def configurations(self) -> list[tuple[int, Configuration]]:
-        """The CONFIG entries, oldest first."""
+        """Return the index and the configuration of each CONFIG entry, oldest first."""
         return [
             (entry.index, configuration_from_disk(entry.index, entry.payload))
             for entry in self._entries
@@ -88,7 +92,7 @@ class MemoryLog:
         del self._entries[keep:]
 
     def compact(self, meta: SnapshotMeta) -> None:
-        """A snapshot was taken at `meta.position`: drop the entries up to it."""
+        """Drop the entries that a new local snapshot covers."""
         assert self.term(meta.position.index) == meta.position.term, "snapshot is not of this log"
         del self._entries[: meta.position.index - self._start.position.index]
         self._start = meta
@@ -99,7 +103,7 @@ class MemoryLog:
         self._start = meta
 
     def checkpoint(self) -> Checkpoint:
-        """The current end of the log."""
+        """Return a checkpoint at the current end of the log."""
         return Checkpoint(self.last(), b"")
 
     def sync_job(self) -> Callable[[], None]:

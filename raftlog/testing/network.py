@@ -34,7 +34,8 @@ class LinkQuality:
     loss: float = 0.0
     duplicate: float = 0.0
     slow: float = 0.0
-    """Probability of a delay `slow_factor` times as long, which overtakes and reorders."""
+    """With this probability a packet takes `slow_factor` times as long, so that later packets
+    overtake it."""
     slow_factor: int = 20
 
 
@@ -42,14 +43,15 @@ PERFECT = LinkQuality()
 
 
 class NetworkStatistics(NamedTuple):
-    """Numbers of packets since the start."""
+    """Counts of the packets that a virtual network has handled since its creation."""
 
     sent: int
     delivered: int
     lost: int
-    """Lost at random."""
+    """This counts the packets that were dropped at random, by `LinkQuality.loss`."""
     cut: int
-    """Dropped because the link was cut or no process was attached."""
+    """This counts the packets that were dropped because the link was cut or no process was
+    attached."""
     duplicated: int
 
 
@@ -68,7 +70,8 @@ class Link:
     sent: int = 0
     lost: int = 0
     held: int = 0
-    """Packets of `raftlog.testing.streams`: all, those lost at random, and attempts during cuts."""
+    """Only `raftlog.testing.streams` uses these counters: `sent` counts all its packets, `lost`
+    those lost at random, and `held` its attempts while the link was cut."""
 
 
 class VirtualNetwork(Generic[Item]):
@@ -78,7 +81,7 @@ class VirtualNetwork(Generic[Item]):
         self, reactor: VirtualReactor, random: Random, quality: LinkQuality = PERFECT
     ) -> None:
         self.quality = quality
-        """The default quality of links."""
+        """New links get this quality, and `heal` restores it."""
         self._reactor = reactor
         self._random = random
         self._endpoints: dict[Address, _Endpoint[Item]] = {}
@@ -153,12 +156,12 @@ class VirtualNetwork(Generic[Item]):
             link.quality = quality
 
     def degrade(self, sender: Address, target: Address, **changes: float) -> None:
-        """Change fields of one direction's LinkQuality."""
+        """Change fields of the LinkQuality from `sender` to `target`, such as `loss=0.1`."""
         link = self.link(sender, target)
         link.quality = replace(link.quality, **changes)  # type: ignore[arg-type]
 
     def quality_of(self, sender: Address, target: Address) -> LinkQuality:
-        """The current quality of one direction."""
+        """Return the current quality of the link from `sender` to `target`."""
         link = self._links.get((sender, target))
         return self.quality if link is None else link.quality
 
@@ -168,11 +171,11 @@ class VirtualNetwork(Generic[Item]):
         return link is not None and link.cut
 
     def cut(self, sender: Address, target: Address) -> None:
-        """Drop all packets in this one direction."""
+        """Drop all packets from `sender` to `target`. The opposite direction is not affected."""
         self.link(sender, target).cut = True
 
     def mend(self, sender: Address, target: Address) -> None:
-        """Undo `cut`."""
+        """Repair the link from `sender` to `target` after a `cut`."""
         self.link(sender, target).cut = False
 
     def partition(self, *sides: Sequence[Address]) -> None:
@@ -200,7 +203,7 @@ class VirtualNetwork(Generic[Item]):
             link.quality = self.quality
 
     def statistics(self) -> NetworkStatistics:
-        """Counts since the start."""
+        """Return the packet counts since the network was created."""
         return NetworkStatistics(
             self._sent, self._delivered, self._lost, self._cut, self._duplicated
         )

@@ -20,16 +20,17 @@ from typing import Any
 from raftlog import former_names
 
 EPOCH_MS = 1_700_000_000_000
-"""Wall clock at virtual time 0, milliseconds since 1970 UTC."""
+"""The wall clock shows this at virtual time 0, in milliseconds since 1970 UTC."""
 
 Callback = Callable[[], None]
 Latency = Callable[[Random, bool], int]
 
 
 class VirtualReactor:
-    """The heap of (time, sequence, callback). The simulation's own actors also use it as reactor.
+    """The event loop of a whole simulation: a heap of callbacks, ordered by their virtual time.
 
-    Times are virtual microseconds since the start of the run.
+    Times are virtual microseconds since the start of the run. Simulated processes get their own
+    view of it from `process`; actors such as clients and the nemesis use it directly.
     """
 
     __slots__ = ("_heap", "_now", "_sequence", "events", "random", "seed")
@@ -38,7 +39,7 @@ class VirtualReactor:
         self.seed = seed
         self.random = Random(f"reactor/{seed}")
         self.events = 0
-        """Callbacks run so far."""
+        """This counts the callbacks that have run so far."""
         self._heap: list[tuple[int, int, Callback]] = []
         self._now = 0
         self._sequence = 0
@@ -64,7 +65,7 @@ class VirtualReactor:
         heappush(self._heap, (when_us, sequence, callback))
 
     def call_at(self, when_us: int, callback: Callback) -> VirtualTimer:
-        """Like `post_at`, with a handle that can cancel."""
+        """Run `callback` at `when_us`, and return a timer that can cancel it."""
         timer = VirtualTimer(callback)
         self.post_at(when_us, timer)
         return timer
@@ -84,7 +85,7 @@ class VirtualReactor:
         latency: Latency | None = None,
         kind: type[VirtualProcess] | None = None,
     ) -> VirtualProcess:
-        """A new process: its own clock, random numbers and storage threads.
+        """Create a virtual process with its own clock, random numbers and storage threads.
 
         `drift_ppm` makes its monotonic clock run fast (> 0) or slow by that many millionths.
         """
@@ -95,7 +96,7 @@ class VirtualReactor:
         return made
 
     def step(self) -> bool:
-        """Run one callback; False when nothing is scheduled."""
+        """Run the next callback. Return False if none is scheduled."""
         if not self._heap:
             return False
         self._now, _, callback = heappop(self._heap)
@@ -158,7 +159,7 @@ class VirtualTimer:
 
 
 class VirtualProcess:
-    """One incarnation of one process; implements `raftlog.seams.Reactor`."""
+    """One simulated process, from its start to its crash. It implements `raftlog.seams.Reactor`."""
 
     __slots__ = (
         "wall_skew_ms",
@@ -196,20 +197,22 @@ class VirtualProcess:
         self.random = random
         self.alive = True
         self.latency = latency
-        """Duration of a storage job: (random, background) -> microseconds. May be replaced."""
+        """This draws the duration of a storage job in microseconds, from (random, background).
+        Tests may replace it."""
         self.read_latency: Callable[[Random], int] = steady_reads
-        """Duration of a job of `offload_read`, in microseconds. May be replaced."""
+        """This draws the duration of an `offload_read` job in microseconds. Tests may replace
+        it."""
         self.in_job = False
         """True while a job of a storage thread runs, instead of the event loop."""
         self._reactor = reactor
         self._offset_us = clock_offset_us
         self._drift_ppm = drift_ppm
         self.wall_skew_ms = wall_skew_ms
-        """How far its wall clock is ahead."""
+        """The process's wall clock is this many milliseconds ahead of the reactor's."""
         self._paused_until = self._blocked_until = 0
         self._busy_until = [0, 0]
         self._hung: list[Callback] | None = None
-        """The storage jobs that wait for a disk that hangs."""
+        """These storage jobs wait for a hung disk. None means that the disk does not hang."""
 
     def now_us(self) -> int:
         """This process's monotonic clock, microseconds."""
@@ -221,7 +224,7 @@ class VirtualProcess:
         return now + self._offset_us
 
     def set_drift(self, drift_ppm: int) -> None:
-        """Let its monotonic clock run fast or slow from now on, without a jump.
+        """Let the process's monotonic clock run fast or slow from now on, without a jump.
 
         Existing timers keep their time in the reactor, so they may fire before the local clock has
         reached their deadline.
@@ -251,7 +254,11 @@ class VirtualProcess:
         *,
         background: bool = False,
     ) -> None:
-        """Run `job` when its virtual latency has passed, then `done`; each thread in order."""
+        """Run `job` after a simulated disk latency, and then call `done` with its exception or
+        None.
+
+        The storage thread and the background thread each complete their jobs in order.
+        """
         thread = 1 if background else 0
         start = max(self._reactor._now, self._busy_until[thread])
         finish = start + self.latency(self.random, background)
@@ -266,12 +273,13 @@ class VirtualProcess:
             self._hung.append(end)
 
     def hang_disk(self) -> None:
-        """No job of `offload` ends before `release_disk`. The event loop runs on."""
+        """Hold back all `offload` jobs until `release_disk` is called. The event loop keeps
+        running."""
         if self._hung is None:
             self._hung = []
 
     def release_disk(self) -> None:
-        """The jobs that hung end soon, in their order."""
+        """Let the jobs that `hang_disk` held back complete soon, in their order."""
         self.call_soon(self._end_hung)
 
     def _end_hung(self) -> None:
@@ -283,8 +291,11 @@ class VirtualProcess:
     def offload_read(
         self, job: Callable[[], object], done: Callable[[BaseException | None], None]
     ) -> None:
-        """Run `job` at some moment of its latency, and `done` at its end: the file may change
-        before the read, or after it."""
+        """Run `job` at a random moment within the read latency, and `done` when the latency has
+        passed.
+
+        So the file may change before the read, or between the read and its callback.
+        """
         now, latency = self._reactor._now, self.read_latency(self.random)
 
         def report(error: BaseException | None) -> None:
@@ -301,7 +312,7 @@ class VirtualProcess:
             self.in_job = False
 
     def crash(self) -> None:
-        """End this incarnation: none of its callbacks run any more."""
+        """Stop the process for good: none of its callbacks run any more."""
         self.alive = False
 
     def pause(self, until_us: int) -> None:
@@ -309,7 +320,8 @@ class VirtualProcess:
         self._paused_until = max(self._paused_until, until_us)
 
     def block(self, duration_us: int) -> None:
-        """The running callback waits so long: its clock shows that at once, and others wait."""
+        """Simulate a blocking call: the process's clock advances at once, and its other callbacks
+        wait that long."""
         self._blocked_until = max(self._blocked_until, self._reactor._now) + duration_us
         self.pause(self._blocked_until)
 
@@ -346,7 +358,7 @@ class VirtualProcess:
 
 
 def complete(job: Callable[[], object], done: Callable[[BaseException | None], None]) -> None:
-    """Run a storage job, and report its result."""
+    """Run a storage job, and call `done` with the exception that it raised, or with None."""
     error: BaseException | None = None
     try:
         job()

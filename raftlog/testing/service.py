@@ -30,7 +30,7 @@ from raftlog.types import Buffer, Configuration, ReplicaId, Role
 from raftlog.wal.wal import Wal
 
 WAL_SEGMENT_BYTES = 64 * 1024
-"""Small, so that segments are recycled within a test."""
+"""Segments of the write-ahead log are this small, so that they are recycled within a test."""
 PATIENCE_S = 30.0
 
 Machines = Mapping[int, StateMachine[Any]]
@@ -38,9 +38,10 @@ Machines = Mapping[int, StateMachine[Any]]
 
 @dataclass(slots=True)
 class Asked:
-    """A pending proposal or read; `outcome` is None until it is known.
+    """The handle of a proposal or a read. Its `outcome` is None until the request completes.
 
-    It is also UNKNOWN if the node ends, because a real client would lose its connection.
+    The outcome becomes UNKNOWN if the node crashes first, because a real client would lose its
+    connection.
     """
 
     outcome: Outcome | None = None
@@ -49,7 +50,8 @@ class Asked:
 
 
 class VirtualService:
-    """The nodes, numbered from 1, all started."""
+    """A simulated cluster that replicates your state machines. Its nodes are numbered from 1, and
+    start at once."""
 
     def __init__(
         self,
@@ -90,7 +92,8 @@ class VirtualService:
         assert held, f"seed {self.seed}: the condition did not hold within {seconds:g} s"
 
     def leader(self, group: int) -> VirtualNode | None:
-        """The confirmed leader of the highest term, if there is one."""
+        """Return the group's leader of the highest term that has committed an entry in its term, or
+        None."""
         leaders = [node for node in self.nodes.values() if node.leads(group)]
         return max(leaders, key=lambda node: node.replicas[group].state.term, default=None)
 
@@ -117,7 +120,8 @@ class VirtualNode:
         """The disk error that stopped the node. A real process ends then, so `crash` it."""
         self._starts = 0
         self._open: list[Asked] = []
-        """Requests to this process that may be unanswered."""
+        """These requests may still be unanswered, and get the outcome UNKNOWN if the process
+        crashes."""
         self._arrivals: dict[tuple[int, bool], int] = {}
 
     def machine(self, group: int) -> Any:
@@ -213,7 +217,8 @@ class VirtualNode:
         """Does nothing, because this transport has no connections."""
 
     def answers(self, node: int) -> bool:
-        """Always the same answer, because this transport has no connections."""
+        """Return False, because this transport has no connections by which to tell that a peer's
+        machine is up."""
         return False
 
     def send(self, node: int, buffers: list[Buffer], *, bulk: bool) -> None:

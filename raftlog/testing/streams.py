@@ -39,15 +39,16 @@ class Stream(Generic[Item]):
 
     def __init__(self, network: StreamNetwork[Item], process: VirtualProcess, address: Address):
         self.address = address
-        """The address of this end."""
+        """This is the address of this end of the connection, not of its peer."""
         self.process = process
         self.on_item: Callable[[Item], None] = lambda item: None
         self.on_closed: Callable[[StreamReset | None], None] = lambda error: None
-        """Called once, with None if the peer closed the connection normally."""
+        """This is called once when the connection closes: with None if the peer closed it normally,
+        and otherwise with the error."""
         self.is_open = True
         self.peer: Stream[Item]
         self.link: Link
-        """The link to the peer."""
+        """Items travel to the peer over this link of the virtual network."""
         self._network = network
         self._queue: deque[tuple[int, object]] = deque()
         self._pumping = False
@@ -170,7 +171,7 @@ class StreamNetwork(Generic[Item]):
         self._listeners[address, port] = (process, accept)
 
     def is_listening(self, address: Address, port: int) -> bool:
-        """Does a running process accept connections there?"""
+        """Return whether a running process accepts connections at this address and port."""
         listener = self._listeners.get((address, port))
         return listener is not None and listener[0].alive
 
@@ -210,7 +211,7 @@ class StreamNetwork(Generic[Item]):
         self.reactor.post_at(started + delay, arrive)
 
     def kill(self, process: VirtualProcess) -> None:
-        """`process` ended but its machine did not: reset its connections, as a kernel does."""
+        """Reset the connections of a killed process, as the kernel of its machine would."""
         for stream in list(self._streams.values()):
             if stream.process is process:
                 stream.is_open = False
@@ -219,7 +220,7 @@ class StreamNetwork(Generic[Item]):
                 self.reactor.post_at(self.reactor.now_us() + delay, peer.reset)
 
     def forget(self, stream: Stream[Item]) -> None:
-        """Drop a stream that has ended."""
+        """Stop tracking a stream that has been closed or reset."""
         self._streams.pop(id(stream), None)
 
     @property

@@ -1,6 +1,8 @@
-"""Finds the declarations of `raftlog.thresholds`, and gives them other values for a while.
+"""Finds the constants that are declared with `raftlog.thresholds`, and replaces them with tiny
+values during a test.
 
-They are read from the source, so production keeps no registry, and compiled modules need no frames.
+The declarations are read from the source text. So production keeps no registry of them, and
+compiled modules need no stack frames to tell where they are.
 """
 
 from __future__ import annotations
@@ -20,13 +22,14 @@ _IMPORT: Final = re.compile(r"\nfrom (\S+) import (\([^)]*\)|.*)")
 
 
 class Threshold(NamedTuple):
-    """One declaration."""
+    """A constant that is declared with `threshold(...)`, and the tiny values that a test may give
+    it."""
 
     module: str
     name: str
     tiny: tuple[int, ...]
     importers: tuple[str, ...]
-    """The modules that have a copy under the same name."""
+    """These modules import the constant by name, so their copies must be replaced too."""
 
     def __str__(self) -> str:
         return f"{self.module}.{self.name}"
@@ -43,7 +46,7 @@ def sources(*packages: str) -> Iterator[tuple[str, str]]:
 
 @cache
 def declared(*packages: str) -> tuple[Threshold, ...]:
-    """All thresholds of these packages."""
+    """Return all constants that these packages declare with `threshold(...)`."""
     found: list[tuple[str, str, tuple[int, ...]]] = []
     imports: dict[tuple[str, str], list[str]] = {}
     for module, text in sources(*packages):
@@ -61,15 +64,19 @@ def declared(*packages: str) -> tuple[Threshold, ...]:
 
 
 def draw(thresholds: Iterable[Threshold], seed: int, share: float) -> dict[Threshold, int]:
-    """Tiny values for about this share of them. A new threshold changes the draw of no other."""
+    """Draw tiny values for about this share of the thresholds.
+
+    Each threshold has its own random numbers, so adding one does not change what the others get.
+    """
     randoms = {each: Random(f"{each}/{seed}") for each in thresholds}
     return {each: own.choice(each.tiny) for each, own in randoms.items() if own.random() < share}
 
 
 @contextmanager
 def replaced(values: Mapping[Threshold, int]) -> Iterator[None]:
-    """Use these values in the whole process."""
-    # A module that was imported in between would keep a tiny value for good.
+    """Give the thresholds these values in the whole process, until the `with` block ends."""
+    # Import all modules before changing any value: a module that was imported in between would keep
+    # a tiny value for good.
     places = [
         (import_module(module), each.name, value)
         for each, value in values.items()

@@ -30,11 +30,11 @@ class CheckedReplica(Protocol):
     directory: DirectoryModel
     seen: CheckedState
     applied: int
-    """Index of the last entry applied to its state machine."""
+    """This is the index of the last entry that the replica's state machine has applied."""
 
     @property
     def node(self) -> Node:
-        """The replica's core."""
+        """Return the replica's Raft core."""
 
     @property
     def log(self) -> LogReader:
@@ -50,7 +50,7 @@ class CheckedReplica(Protocol):
 
 
 class CheckedState:
-    """The state of an incarnation at the last check."""
+    """What the checker last saw of a replica, kept to detect changes. A restart resets it."""
 
     __slots__ = (
         "check_configuration",
@@ -85,14 +85,16 @@ class InvariantChecker:
     # ------------------------------------------------------------------------------- moments
 
     def started(self, subject: CheckedReplica) -> None:
-        """A new incarnation has recovered its directory."""
+        """Check the term and vote that a restarted replica has recovered, and reset its checked
+        state."""
         self.promises.restarted(subject.id, subject.directory.visible.hard_state)
         subject.seen = seen = CheckedState()
         seen.commit = subject.directory.visible.meta.position.index
         seen.configuration = subject.node.configuration
 
     def observed(self, subject: CheckedReplica) -> None:
-        """The core has just taken one input."""
+        """Check a replica's term, role, commit index and match indexes after its core has handled
+        one input."""
         node, seen = subject.node, subject.seen
         term, role, commit = node.term, node.role, node.commit
         led_before = seen.role is Role.LEADER and term == seen.term
@@ -112,7 +114,8 @@ class InvariantChecker:
             self._matches(subject)
 
     def decided(self, subject: CheckedReplica, ready: Ready) -> None:
-        """The engine is about to carry out a Ready."""
+        """Check the truncation, entries and hard state of a Ready before the engine carries it
+        out."""
         visible = subject.directory.visible
         if ready.truncate_from:
             subject.seen.check_configuration = True
@@ -135,11 +138,12 @@ class InvariantChecker:
             self.promises.wrote(subject.id, visible.hard_state, ready.hard_state)
 
     def sent(self, subject: CheckedReplica, target: ReplicaId, message: Message) -> None:
-        """A message is about to be sent."""
+        """Check that a message which is about to be sent is backed by the sender's durable data."""
         self.promises.sent(subject.id, subject.directory.durable, target, message)
 
     def learned(self, subject: CheckedReplica, commit: int, entries: Sequence[Entry]) -> None:
-        """A replica is about to apply `entries`, up to its commit index."""
+        """Check that the entries which a replica is about to apply are the committed ones, and end
+        at its commit index."""
         if not entries or entries[-1].index != commit:
             raise Violation(
                 "snapshot <= applied <= committed <= last",
@@ -148,7 +152,8 @@ class InvariantChecker:
         self.history.check_committed(subject.id.node, entries)
 
     def settled(self, subject: CheckedReplica) -> None:
-        """Every Ready has been carried out: core, log and state machine must agree."""
+        """Check that a replica's core, log and state machine agree once every Ready has been
+        carried out."""
         node, applied, visible = subject.node, subject.applied, subject.directory.visible
         commit = node.commit
         snapshot, end = visible.meta.position.index, visible.last()
@@ -179,7 +184,8 @@ class InvariantChecker:
             self._obeys_its_log(subject)
 
     def _obeys_its_log(self, subject: CheckedReplica) -> None:
-        """The configuration in force is the newest in the log, committed or not."""
+        """Check that the core uses the newest configuration in its log, whether committed or
+        not."""
         subject.seen.check_configuration = False
         visible = subject.directory.visible
         logged = visible.configurations()
@@ -192,7 +198,8 @@ class InvariantChecker:
             )
 
     def applied(self, subject: CheckedReplica) -> None:
-        """The state machine has applied entries or restored a snapshot."""
+        """Check a state machine against the other replicas' after it has applied entries or
+        restored a snapshot."""
         self.history.applied(subject.id.node, subject.applied, subject.digest, subject.next_offset)
 
     # ------------------------------------------------------------------------------- details
@@ -255,9 +262,11 @@ class InvariantChecker:
             )
 
     def _commits(self, subject: CheckedReplica, commit: int, led: bool) -> None:
-        """A replica is the first to commit an entry: it must be a leader with a quorum.
+        """Check the first replica that commits an index: it must lead, the entry must be of its
+        term, and a quorum must have it on disk.
 
-        `led`: it was a leader before this input, which may have committed its own removal.
+        `led` is also True if the replica led only until this input, which may have committed its
+        own removal.
         """
         node, visible = subject.node, subject.directory.visible
         term = visible.term_at(commit)
@@ -308,6 +317,8 @@ class InvariantChecker:
                     f"n{subject.id.node} appends one at {entry.index}, there is one at {before},"
                     f" committed is {node.commit}/{node.term_of(node.commit)} in term {node.term}",
                 )
+            # A joint configuration may only be followed by its own new voters alone. Any other may
+            # be followed by a joint one if the voters change, and by a simple one if they do not.
             wanted = old.voters if set(old.voters) != set(new.voters) else ()
             ends = not new.outgoing and new.voters == old.voters
             if not ends if old.outgoing else new.outgoing != wanted:
@@ -374,5 +385,5 @@ class InvariantChecker:
 
 
 def _brief(configuration: Configuration) -> str:
-    """Voters, outgoing voters and learners, by node."""
+    """Format the node numbers of the voters, outgoing voters and learners."""
     return str([[member.node for member in part] for part in configuration])

@@ -30,17 +30,17 @@ _new_tuple = tuple.__new__
 
 
 class Change(NamedTuple):
-    """An atomic change: it becomes durable as a whole or not at all."""
+    """One atomic change of a replica's log or hard state: a crash keeps all of it or none."""
 
     number: int
-    """The Ready with which it becomes durable."""
+    """The change is durable once the Ready with this number is reported as stored."""
     install: SnapshotMeta | None = None
-    """A snapshot from the leader, which replaces the log."""
+    """This snapshot from the leader replaces the whole log."""
     truncate_from: int = 0
     entries: Sequence[Entry] = ()
     hard_state: HardState | None = None
     compact: SnapshotMeta | None = None
-    """A snapshot by this replica, which drops the log up to it."""
+    """The replica took this snapshot itself, and drops its log up to it."""
 
 
 class Image:
@@ -54,7 +54,7 @@ class Image:
         self.hard_state = NO_HARD_STATE
 
     def copy(self) -> Image:
-        """An independent copy."""
+        """Return a copy that later changes to this image do not affect."""
         image = Image(self.meta)
         image.entries = self.entries[:]
         image.hard_state = self.hard_state
@@ -75,7 +75,7 @@ class Image:
             self._compact(change.compact)
 
     def append(self, entries: Sequence[Entry]) -> None:
-        """Add entries that follow the last one; AssertionError when they do not."""
+        """Append entries. Raise AssertionError unless their index and offset continue the log."""
         mine, first = self.entries, entries[0]
         if mine:
             index, _, _, base, span, _ = mine[-1]
@@ -88,7 +88,8 @@ class Image:
         mine.extend(entries)
 
     def truncate(self, first: int) -> None:
-        """Delete `first` and all after it; AssertionError at or below the snapshot."""
+        """Delete the entries from index `first` on. Raise AssertionError if the snapshot covers
+        `first`."""
         if first <= self.meta.position.index:
             raise AssertionError(f"truncation from {first}, snapshot at {self.meta.position}")
         del self.entries[first - self.meta.position.index - 1 :]
@@ -99,7 +100,8 @@ class Image:
             self.meta = meta
 
     def term_at(self, index: int) -> int | None:
-        """Term of `index`; None below the snapshot and above the end."""
+        """Return the term at `index`, or None if the index is before the snapshot or after the
+        log's end."""
         position, entries = self.meta.position, self.entries
         at = index - position.index
         if 0 < at <= len(entries):
@@ -112,19 +114,19 @@ class Image:
         return self.meta.position.index + len(self.entries)
 
     def last(self) -> LogPosition:
-        """Position of the last entry."""
+        """Return the position of the last entry, or of the snapshot if there are no entries."""
         if self.entries:
             index, term, _, base, span, _ = self.entries[-1]
             return _new_tuple(LogPosition, (index, term, base + span))
         return self.meta.position
 
     def read(self, low: int, high: int) -> list[Entry]:
-        """Entries low..high-1, as far as they are there."""
+        """Return those entries from index `low` to `high - 1` that the log has."""
         start = low - self.meta.position.index - 1
         return self.entries[max(0, start) : max(0, start + high - low)]
 
     def configurations(self) -> list[tuple[int, Configuration]]:
-        """The CONFIG entries in the log."""
+        """Return the index and the configuration of each CONFIG entry in the log."""
         return [
             (entry.index, decode_configuration(entry.payload))
             for entry in self.entries
@@ -139,14 +141,15 @@ class DirectoryModel:
         self.visible = Image(birth)
         self.durable = Image(birth)
         self._in_flight: deque[Change] = deque()
-        """Changes that are not known to be durable, oldest first."""
+        """These changes are not yet known to be durable. The oldest is first."""
         self._number = 0
 
     def decided(self, ready: Ready, *, trusted: int) -> None:
-        """The engine is about to write `ready`.
+        """Record the changes of a Ready that the engine is about to write.
 
-        Up to index `trusted` it relies on the group's own files. A truncation below that becomes
-        durable before the rest of the Ready (see `Wal.stage_truncate`).
+        Up to index `trusted`, recovery relies on the group's own files instead of the write-ahead
+        log. A truncation in that range becomes durable before the rest of the Ready (see
+        `Wal.stage_truncate`), so it is recorded as a change of its own.
         """
         self._number = number = ready.number
         install = ready.snapshot.meta if ready.snapshot and ready.snapshot.done else None
@@ -161,7 +164,7 @@ class DirectoryModel:
         self._add(Change(number, install, first, ready.entries, hard_state))
 
     def compacted(self, meta: SnapshotMeta) -> None:
-        """The replica saved a snapshot and dropped the log up to it."""
+        """Record that the replica saved a snapshot, and dropped its log up to there."""
         self._add(Change(self._number, compact=meta))
 
     def _add(self, change: Change) -> None:
@@ -169,7 +172,7 @@ class DirectoryModel:
         self._in_flight.append(change)
 
     def stored(self, number: int) -> None:
-        """The engine reports that Ready `number`, and all before it, are durable."""
+        """Mark the changes of Ready `number`, and of all earlier ones, as durable."""
         while self._in_flight and self._in_flight[0].number <= number:
             self.durable.apply(self._in_flight.popleft())
 
@@ -178,6 +181,8 @@ class DirectoryModel:
 
         Raises Violation unless it is the durable content plus a prefix of the changes in flight.
         """
+        # Try each prefix of the changes in flight, the shortest first. With three in flight, the
+        # candidates are `durable` plus 0, 1, 2 and 3 of them, and `lost` is 3, 2, 1 and 0.
         candidate = self.durable.copy()
         for lost in range(len(self._in_flight), -1, -1):
             if _same(_under_snapshot_of(candidate, found), _under_snapshot_of(found, candidate)):
@@ -196,10 +201,12 @@ class DirectoryModel:
 
 
 def _under_snapshot_of(other: Image, image: Image) -> Image:
-    """`image` with the snapshot of `other`, if that is newer.
+    """Return a copy of `image` that has the snapshot of `other` if that is newer, so that the two
+    can be compared.
 
-    Either may have the newer one. A snapshot is durable before the engine reports it. And if the
-    write-ahead log has all entries of a group, a start rebuilds its files without the snapshot.
+    Either the model or the disk may have the newer one. A snapshot is durable before the engine
+    reports it. And if the write-ahead log has all entries of a group, a start rebuilds its files
+    without the snapshot.
     """
     position = other.meta.position
     under = image.copy()

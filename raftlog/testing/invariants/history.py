@@ -17,7 +17,8 @@ _new_tuple = tuple.__new__
 
 
 class Violation(AssertionError):
-    """An invariant does not hold. The text starts with its name."""
+    """The checker raises this when an invariant is broken. The message starts with the invariant's
+    name."""
 
     def __init__(self, invariant: str, detail: str) -> None:
         super().__init__(f"{invariant}: {detail}")
@@ -25,7 +26,8 @@ class Violation(AssertionError):
 
 
 def verdict(error: Exception) -> str:
-    """The name of the failure that ended a run: the invariant, or the type of the exception."""
+    """Return a name for the failure that ended a run: the broken invariant, or the exception's
+    type."""
     return error.invariant if isinstance(error, Violation) else type(error).__name__
 
 
@@ -40,7 +42,7 @@ class Fact(NamedTuple):
 
 
 class Committed(NamedTuple):
-    """One position of the committed prefix."""
+    """What was committed at one index of the Raft log."""
 
     term: int
     checksum: int
@@ -49,21 +51,25 @@ class Committed(NamedTuple):
 
 
 class RunHistory:
-    """The records of a whole run."""
+    """The leaders, written entries and committed entries of one Raft group over a whole simulated
+    run."""
 
     def __init__(self) -> None:
         self.leaders: dict[int, tuple[ReplicaId, int]] = {}
-        """Term -> its leader, as (replica, incarnation)."""
+        """This maps each term to its leader, as (replica, incarnation)."""
         self.facts: dict[tuple[int, int], Fact] = {}
         self.committed: list[Committed] = [Committed(0, 0, 0)]
-        """By index; position 0 is the creation of the group."""
+        """These are the committed entries, by index. Index 0 stands for the creation of the
+        group."""
         self._commit_terms = [0]
-        """By index, the term of the leader that committed the entry."""
+        """For each index, this has the term of the leader that committed the entry."""
         self.digests: dict[int, tuple[int, int]] = {0: (0, 0)}
-        """Applied index -> (state digest, next offset) of the first replica that reached it."""
+        """This maps an applied index to the (state digest, next offset) of the first replica that
+        reached it."""
 
     def elected(self, term: int, replica: ReplicaId, incarnation: int) -> bool:
-        """Record a leader; True if it is new. At most one per term (Raft: election safety)."""
+        """Record the leader of a term, and return True. Raise Violation if the term has had another
+        leader (Raft: election safety)."""
         known = self.leaders.setdefault(term, (replica, incarnation))
         if known != (replica, incarnation):
             raise Violation(
@@ -102,7 +108,8 @@ class RunHistory:
         return bisect_left(self._commit_terms, term) - 1
 
     def commits(self, leader_term: int, entries: Sequence[Entry]) -> None:
-        """Extend the committed prefix; terms of the committing leaders never fall along it."""
+        """Record newly committed entries. Raise Violation if a leader of a higher term has
+        committed before."""
         if leader_term < self._commit_terms[-1]:
             raise Violation(
                 "leader completeness",

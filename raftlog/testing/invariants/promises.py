@@ -26,7 +26,8 @@ _OF_A_LEADER = (AppendRequest, Heartbeat, SnapshotChunk, TimeoutNow)
 
 
 class Promises:
-    """The promises of every directory, over all its incarnations."""
+    """The votes, terms and acknowledgements that each replica has sent, remembered across its
+    restarts."""
 
     def __init__(self, history: RunHistory) -> None:
         self._history = history
@@ -57,7 +58,8 @@ class Promises:
             self._claims_term(replica, durable, message)
 
     def wrote(self, replica: ReplicaId, before: HardState, after: HardState) -> None:
-        """Check a hard state that is about to be written."""
+        """Check that a new hard state neither lowers the term nor changes the vote within a
+        term."""
         if after.term < before.term:
             raise Violation(
                 "term is monotonic", f"n{replica.node} writes {after.term} after {before.term}"

@@ -23,7 +23,7 @@ from raftlog.testing.simulation.machine import OPERATION
 from raftlog.types import Configuration, Entry, EntryKind, ReplicaId
 
 Naming = Callable[[ReplicaId], str]
-"""Gives the names of replicas in a transcript."""
+"""A function of this type returns the name that a transcript uses for a replica."""
 
 
 def by_node(replica: ReplicaId) -> str:
@@ -51,7 +51,7 @@ def of_members(configuration: Configuration, name: Naming) -> str:
 
 
 def of_message(message: Message) -> str:
-    """Format one message."""
+    """Format a Raft message as one line of a transcript."""
     if isinstance(message, VoteRequest):
         what = "pre-vote" if message.pre_vote else "vote"
         forced = " forced" if message.forced else ""
@@ -89,7 +89,8 @@ def of_frame(frame: memoryview) -> str:
 
 
 def kind_of(text: str) -> str:
-    """The kind of a formatted message: its words up to the first number, and its group."""
+    """Return the kind of a formatted message, such as "append": its leading words without numbers,
+    and its group."""
     kind: list[str] = []
     words = text.split(" ")
     for word in words:

@@ -19,11 +19,13 @@ from raftlog.testing.shrinking.schedule import SETTINGS, EventSchedule, Schedule
 from raftlog.testing.simulation.options import SimOptions
 
 EVENTS_MAX = 600_000
-"""Limit of replayed events, about a minute. The search then ends with its best result."""
+"""The search stops with its best result after replaying this many events, which takes about a
+minute."""
 
 
 class Minimizer:
-    """One search; `schedule` is the shortest so far that breaks `invariant`."""
+    """A search for a shorter failing schedule. `schedule` is the shortest so far that breaks
+    `invariant`."""
 
     def __init__(
         self, schedule: EventSchedule, invariant: str, events_max: int = EVENTS_MAX
@@ -50,7 +52,8 @@ class Minimizer:
         return True
 
     def _holds_up(self, options: SimOptions, events: Sequence[ScheduleEvent]) -> bool:
-        """Keep this schedule, without its idle events, if it breaks the same invariant."""
+        """Replay these events. If they break the same invariant, adopt those that had an effect,
+        and return True."""
         if self._left <= 0:
             return False
         self.replays += 1
@@ -99,7 +102,8 @@ class Minimizer:
     # ----------------------------------------------------------------------------------- simpler
 
     def _simplify_passes(self) -> None:
-        """Try a loop that ends its pass after every input, so that no `pass` events are needed."""
+        """Try the schedule with an event loop that flushes after every input, so that it needs no
+        `pass` events."""
         options = replace(self.schedule.options, pass_us=0)
         if options != self.schedule.options:
             events = [event for event in self.schedule.events if event.word != "pass"]
@@ -134,7 +138,7 @@ class Minimizer:
             position += 1
 
     def _renumber(self) -> None:
-        """Number the operations from 1."""
+        """Renumber the clients' reads and writes from 1, to make the schedule easier to read."""
         numbers: dict[int, int] = {}
         for event in self.schedule.events:
             if event.word in ("write", "read"):
@@ -153,7 +157,7 @@ def _group(event: ScheduleEvent) -> tuple[str, int, int, str]:
 
 
 def _simpler(options: SimOptions) -> Iterator[Callable[[SimOptions], SimOptions]]:
-    """Changes of one option each, towards the defaults."""
+    """Yield functions that each move one option towards its default."""
     usual, default = SimOptions(seed=0), Timing()
     yield lambda now: replace(now, nodes=min(3, now.nodes))
     for name in SETTINGS:

@@ -34,7 +34,8 @@ from raftlog.testing.simulation.workload import SimOperation, command
 
 
 class _Node(SimNode):
-    """A node whose crashes have the fate given by the event."""
+    """A node whose crashes lose the data that the schedule's event selects, instead of drawing
+    it."""
 
     process: SteppedProcess
     chosen_fate = 0
@@ -64,16 +65,16 @@ class Played:
     """The result of a replay."""
 
     invariant: str = ""
-    """The broken invariant, as in `FailedSeed`; empty if all held."""
+    """This is the name of the invariant that broke, as in `FailedSeed`. It is empty if all held."""
     detail: str = ""
     events: list[ScheduleEvent] = field(default_factory=list)
     """The events that had an effect, each `deliver` with the frame that it delivered."""
     traces: list[list[str]] = field(default_factory=list)
-    """The trace of each event, if requested."""
+    """These are the transcript lines of each event. They are filled in only with `tell`."""
 
 
 class Player(RaftWorld):
-    """A `RaftWorld` in which time stands still between events."""
+    """Replays a schedule on a simulated cluster in which time stands still between events."""
 
     process_type = SteppedProcess
     node_type = _Node
@@ -87,7 +88,8 @@ class Player(RaftWorld):
         super().__init__(options, self._stage, self._said, Trace(whole=False))
         self._trips: dict[int, ScheduleEvent] = {}
         self._current: list[ScheduleEvent] = []
-        """The current event, after the `trip` that ended it, if any."""
+        """This holds the current event, preceded by the `trip` (a planned crash) that interrupted
+        it, if any."""
         self._found: list[Exception] = []
 
     def found(self, error: Exception) -> None:
@@ -95,7 +97,8 @@ class Player(RaftWorld):
         self._found.append(error)
 
     def crashed(self, node: SimNode) -> None:
-        """The node reached the crash point of a `trip`, or its engine failed."""
+        """Note that a node went down, because it reached a planned crash (`trip`) or its engine
+        failed."""
         trip = self._trips.pop(node.id.node, None)
         if trip is not None:
             self._current.insert(0, trip)
@@ -329,5 +332,6 @@ class Player(RaftWorld):
 
 
 def play(schedule: EventSchedule, *, tell: bool = False) -> Played:
-    """Replay a whole schedule."""
+    """Replay a schedule on a new cluster. With `tell`, the result includes each event's transcript
+    lines."""
     return Player(schedule.options, tell=tell).play(schedule.events)

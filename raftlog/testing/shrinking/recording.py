@@ -22,7 +22,8 @@ from raftlog.testing.simulation.replica import Answer, SimReplica
 from raftlog.types import ReplicaId
 
 _FIRST_READ = 1_000_000
-"""The first number for reads, which have none of their own, apart from the numbers of writes."""
+"""Reads have no number of their own. They are numbered from here, to keep them apart from
+writes."""
 
 
 class _RecordingRandom(Random):
@@ -93,12 +94,13 @@ class RecordedNode(SimNode):
     cluster: RecordedCluster
     process: RecordedProcess
     _last = 0
-    """Position of its last event in the record."""
+    """This is the position of the node's latest event in the cluster's record."""
     _step = _call = 0
-    """Steps and disk calls that were left at that event until a planned crash, if any."""
+    """At the node's latest event, this many engine steps and disk calls were left until a planned
+    crash; 0 means that none was planned."""
 
     def note(self, word: str, **fields: Any) -> None:
-        """Add an input, before it is carried out."""
+        """Record an input to this node, before the node handles it."""
         self.take_draws()
         record, disk = self.cluster.record, self.disk
         self._last, self._step = len(record), self.crash_in
@@ -107,7 +109,8 @@ class RecordedNode(SimNode):
         record.append(ScheduleEvent(word, self.id.node, at_us, **fields))
 
     def take_draws(self) -> None:
-        """Add the numbers drawn since the last event to that event."""
+        """Attach the election timeouts that were drawn during the node's latest event to that
+        event."""
         drawn = self.process.take_draws() if self.incarnation >= 0 else ()
         if drawn:
             record = self.cluster.record
@@ -124,7 +127,8 @@ class RecordedNode(SimNode):
         super().start(*settings)
 
     def fate(self) -> int:
-        """Like `SimNode.fate`. A crash during an input is recorded as a `trip` before it."""
+        """Draw which data the crash loses, and record the crash. A crash during an input is
+        recorded as a `trip` event before that input."""
         fate = super().fate()
         inside = self._step and not self.crash_in, self._call and self._cut_now()
         if any(inside):

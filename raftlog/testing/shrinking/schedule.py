@@ -41,27 +41,32 @@ class ScheduleEvent(NamedTuple):
     """The command, one of `WORDS`."""
     node: int
     at_us: int = 0
-    """The new time of the node's clock; 0: unchanged, or the time of the next timer for a tick."""
+    """The node's clock advances to this time. 0 leaves it unchanged, except that a tick advances it
+    to the next timer."""
     peer: int = 0
     """The other node: the sender of a frame, the connected peer, or the target of a transfer."""
     message: str = ""
-    """The frame's text, by `formatting`. Any frame with this text matches."""
+    """This is the text of the frame to deliver, as `formatting` writes it. Any frame with this text
+    matches."""
     age: int = 0
-    """Number of later frames of the same kind, which selects a frame if no text matches."""
+    """If no frame has the text `message`, the frame of the same kind that has this many later ones
+    is delivered."""
     number: int = 0
-    """The number of the operation."""
+    """This number identifies the client's read or write, as in `op5`."""
     group: int = 1
     span: int = 0
     voters: tuple[int, ...] = ()
     learners: tuple[int, ...] = ()
     draws: tuple[int, ...] = ()
-    """The random numbers for the core. Without them it gets the lowest possible ones."""
+    """The core gets these random numbers for its election timeouts. Without them it gets the lowest
+    possible ones."""
     step: int = 0
-    """Number of the engine's step before which the process ends."""
+    """In a `trip`, the process crashes before this step of the engine."""
     call: int = 0
-    """Number of the disk call in which the process ends."""
+    """In a `trip`, the process crashes during this disk call."""
     fate: int = 0
-    """The effect of a crash on unsynced data; see `SimNode.fate`."""
+    """This seed decides which unsynced data a crash loses. 0 kills only the process, and loses
+    nothing."""
 
 
 WORDS = {
@@ -107,7 +112,8 @@ class EventSchedule(NamedTuple):
 
 
 def opening(options: SimOptions) -> list[str]:
-    """The lines that set up the group."""
+    """Return the first lines of a schedule's text, which give the options and timing that differ
+    from the defaults."""
     usual = SimOptions(seed=0)
     told = {name: getattr(options, name) for name in SETTINGS}
     group = [
@@ -127,7 +133,7 @@ def opening(options: SimOptions) -> list[str]:
 
 
 def command(event: ScheduleEvent) -> str:
-    """The line for `event`."""
+    """Format an event as a command line of a schedule."""
     who = f"n{event.node}"
     if event.word == "deliver":
         who = f"n{event.peer} {who}"
@@ -164,7 +170,8 @@ def of_us(us: int) -> str:
 
 
 def parse(text: str) -> EventSchedule:
-    """Parse the schedule in a transcript; Misconfigured has the line that is invalid."""
+    """Parse the schedule in a transcript. Raise Misconfigured, with the line's number, if a line is
+    invalid."""
     settings: dict[str, Any] = {}
     timing = Timing()
     events: list[ScheduleEvent] = []

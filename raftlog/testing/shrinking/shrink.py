@@ -30,7 +30,7 @@ from raftlog.testing.simulation.options import SECOND_US, SimOptions
 from raftlog.testing.simulation.runner import FailedSeed, replay_command
 
 RUNS_MAX = 200
-"""Limit of cluster runs for shrinking the options."""
+"""Shrinking the options stops after this many simulated runs."""
 PLAIN = (
     "pass_us",
     "drift_ppm",
@@ -43,7 +43,7 @@ PLAIN = (
 )
 """Options that are reset to their defaults if possible."""
 LIVENESS = "a healed cluster"
-"""The start of the names of all liveness invariants."""
+"""The name of every liveness invariant starts with these words."""
 
 Change = Callable[[SimOptions], SimOptions]
 
@@ -195,7 +195,7 @@ def _schedule(options: SimOptions, invariant: str) -> tuple[int, Minimizer | Non
 
 
 def transcript(schedule: EventSchedule) -> list[str]:
-    """The schedule as lines of text, each block with its trace."""
+    """Replay a schedule, and return its text: blocks of commands, each followed by its trace."""
     played = play(schedule, tell=True)
     lines = opening(schedule.options)
     for block in _blocks(played):

@@ -18,7 +18,8 @@ Job = tuple[Callable[[], object], Callable[[BaseException | None], None]]
 
 
 class FixedDraws(Random):
-    """Returns the numbers given by the event, then the lowest possible ones."""
+    """A source of random numbers that returns those recorded in a schedule's event, and then the
+    lowest possible ones."""
 
     def __init__(self, timeouts: tuple[int, ...]) -> None:
         super().__init__(0)
@@ -37,11 +38,13 @@ class SteppedReactor(VirtualReactor):
 
     clock_us: int
     draws: tuple[int, ...]
-    """The clock of the next process, and its first random numbers."""
+    """The next process to start gets `clock_us` as its clock, and `draws` as its first random
+    numbers."""
 
 
 class SteppedProcess(SimProcess):
-    """A process whose clock, timers and storage threads move by events."""
+    """A process for replays. Its clock, timers and storage threads advance only when the schedule
+    says so."""
 
     __slots__ = ("_sequence", "_timers", "clock_us", "draws", "jobs")
 
@@ -64,7 +67,8 @@ class SteppedProcess(SimProcess):
         return timer
 
     def next_timer(self) -> tuple[int, Callable[[], None]] | None:
-        """The next timer, with its time; `run_timer` removes it."""
+        """Return the next timer's deadline and callback, or None. The timer stays pending until
+        `run_timer`."""
         while self._timers and self._timers[0][2].cancelled:
             heappop(self._timers)
         return (self._timers[0][0], self._timers[0][2]) if self._timers else None
@@ -119,5 +123,5 @@ class RecordingNetwork(VirtualNetwork[Packet]):
 
 
 def no_latency(random: Random, background: bool) -> int:
-    """A latency of 0, because jobs run by events."""
+    """Return 0, because in a replay the schedule's events decide when storage jobs complete."""
     return 0

@@ -71,7 +71,8 @@ class WatchedNode(Node):
         super().snapshot_taken(meta)
 
     def set_covered(self, covered: bool, now_us: int) -> None:
-        """Like `Node.set_covered`, and counts it."""
+        """Note in the trace whether the leader's broker-wide heartbeat now stands in for this
+        group's, and pass that to the core."""
         self.watcher.note("covered" if covered else "uncovered")
         self.watcher.home.cluster.probes["covered by its leader's heartbeat"] += covered
         super().set_covered(covered, now_us)
@@ -90,7 +91,8 @@ class WatchedNode(Node):
 
 
 def _raise_bad_message(group: int, sender: ReplicaId, fault: PeerFault) -> None:
-    """For `Engine.on_bad_message`: between simulated nodes, such a message is a bug."""
+    """Raise the fault that the engine reports, because simulated nodes must never send each other
+    an invalid message."""
     raise fault
 
 
@@ -108,7 +110,8 @@ class WatchedEngine(Engine):
         timing: Timing | None = None,
         joined_after: int | None = None,
     ) -> Group:
-        """Like `Engine.add_group`, after the checker has compared the recovered state."""
+        """Check a replica's recovered log and hard state against the model, and then add its group
+        to the engine."""
         replica: Any = app
         self.on_bad_message = _raise_bad_message
         replica.recovered(log, hard_state)

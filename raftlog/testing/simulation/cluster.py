@@ -29,7 +29,7 @@ CONVERGE_WITHIN_US = 10 * SECOND_US
 
 @dataclass(frozen=True, slots=True)
 class SeedResult:
-    """The result of one seed."""
+    """The counts from one simulated run in which every invariant held."""
 
     seed: int
     events: int
@@ -122,7 +122,8 @@ class RaftSimulation(RaftWorld):
     def _converge(self, groups: list[SimGroup]) -> None:
         """Check that all replicas of the healed cluster agree, before and after a new write.
 
-        Before, because that write would tell a follower what its leader has failed to.
+        The first check is needed because the write would repair a follower that its leader has
+        failed to update, and hide that bug.
         """
         within_us = CONVERGE_WITHIN_US + sum(group.transfer_us() for group in groups)
         unequal = self._agree(groups, self.reactor.now_us() + within_us)
@@ -135,7 +136,8 @@ class RaftSimulation(RaftWorld):
             raise Violation("a healed cluster converges", unequal)
 
     def _agree(self, groups: list[SimGroup], limit_us: int) -> str:
-        """Stop the clients, and wait until the replicas agree; else return their state."""
+        """Stop the clients, and wait until the replicas agree. Return "" if they do, and otherwise
+        their state as text."""
         for group in groups:
             group.stop_clients()
         if self.reactor.run_until(lambda: all(g.agreed() for g in groups), limit_us=limit_us):

@@ -7,7 +7,7 @@ from itertools import combinations
 from raftlog.testing.simulation.node import RaftWorld
 
 LOOK_US = 10_000
-"""Interval of the check for broken and new connections."""
+"""The simulation looks for broken and new connections at this interval."""
 
 Pair = tuple[int, int]
 
@@ -20,11 +20,13 @@ class _Connection:
     def __init__(self, epoch: int, ends: tuple[int, int]) -> None:
         self.epoch = epoch
         self.ends = ends
-        """The incarnations of both processes."""
+        """These are the incarnation numbers of the two processes. A restart of either breaks the
+        connection."""
 
 
 class SimConnections:
-    """Reports peers to the engines, like a mesh of TCP connections."""
+    """Tells each simulated engine when a peer connects or disconnects, as a mesh of TCP connections
+    would."""
 
     def __init__(self, world: RaftWorld) -> None:
         self._reactor = world.reactor
@@ -35,7 +37,8 @@ class SimConnections:
         self._look_again()
 
     def epoch(self, one: int, other: int) -> int:
-        """Number of the connection between two nodes; 0 if there is none."""
+        """Return the number that identifies the current connection between two nodes, or 0 if there
+        is none."""
         connection = self._open.get((min(one, other), max(one, other)))
         return 0 if connection is None else connection.epoch
 

@@ -11,11 +11,12 @@ from raftlog.testing.simulation.trace import Trace
 from raftlog.types import ZERO_POSITION, Configuration, ReplicaId, SnapshotMeta
 
 Packet = tuple[int, memoryview]
-"""(number of its connection, frame)."""
+"""A packet is the number of the connection on which it was sent, and one frame."""
 
 
 class Environment:
-    """A run without its nodes and groups."""
+    """What all nodes and Raft groups of a simulated run share: options, time, network, trace and
+    probes."""
 
     def __init__(
         self,
@@ -38,15 +39,17 @@ class Environment:
         """Nodes that can never start again, because their write-ahead log is damaged."""
 
     def note(self, node: int, word: str, *details: object) -> None:
-        """Add to the trace; `node` -1 is the simulation itself."""
+        """Add an event to the run's trace. Node -1 stands for the simulation itself."""
         self.trace.add((self.reactor.now_us(), node, word, *details))
 
     def found(self, error: Exception) -> None:
-        """End the run with `error`, which was found where the code under test would catch it."""
+        """Fail the run with `error`. Use this where the code under test would catch a raised
+        exception."""
         raise NotImplementedError
 
     def connection(self, one: int, other: int) -> int:
-        """Number of the connection between two nodes; 0 if there is none."""
+        """Return the number that identifies the current connection between two nodes, or 0 if there
+        is none."""
         return 0
 
     def disconnect(self, one: int, other: int) -> None:

@@ -27,7 +27,8 @@ WANDER_READING = 0.3
 
 
 class SimGroup:
-    """The state of one group. Groups share nodes, disks and links."""
+    """One Raft group of a simulation, with its replicas, checker and clients. All groups share the
+    nodes, disks and links."""
 
     def __init__(self, cluster: Environment, number: int) -> None:
         self.id = number
@@ -37,7 +38,7 @@ class SimGroup:
         self.directories = {i: DirectoryModel(cluster.birth) for i in cluster.by_node.values()}
         self.checker = InvariantChecker(cluster.probes, self.directories)
         self.replicas: dict[ReplicaId, SimReplica] = {}
-        """The replicas of each node's newest incarnation that was up."""
+        """For each node, this has the replica of its latest successful start."""
         self.offline: set[ReplicaId] = set()
         """Replicas that are out of service for good."""
         self.client_history = OperationHistory()
@@ -60,12 +61,13 @@ class SimGroup:
         ]
 
     def leader(self) -> SimReplica | None:
-        """The replica that leads in the highest term, as far as it knows."""
+        """Return the replica that believes it leads in the highest term, or None."""
         leaders = [replica for replica in self.replicas.values() if replica.leads]
         return max(leaders, key=lambda replica: replica.node.term, default=None)
 
     def went_offline(self, replica: SimReplica, reason: str) -> None:
-        """A replica went offline, which is a violation unless its disk was damaged."""
+        """Record that a replica went offline, and fail the run unless its disk was damaged on
+        purpose."""
         self.note(replica.id.node, "offline", reason)
         if replica.id not in self.offline:
             self.offline.add(replica.id)
@@ -78,12 +80,13 @@ class SimGroup:
     # -------------------------------------------------------------------------------- the end
 
     def stop_clients(self) -> None:
-        """Start no further operations."""
+        """Stop the group's clients from starting further operations."""
         for client in self.clients:
             client.stopped = True
 
     def serves(self) -> None:
-        """Start a write that a healed group must accept; `served` returns whether it did."""
+        """Start a client whose writes the healed group must accept. `served` then tells whether it
+        has."""
         self._before = self._written
         think_us = self.options.timing.heartbeat_us
         random = Random(f"prober/{self.options.seed}/{self.id}")
@@ -119,14 +122,16 @@ class SimGroup:
         ]
 
     def transfer_us(self) -> int:
-        """The longest time for sending a snapshot of the current state. Each chunk is synced."""
+        """Return an upper bound on the time to send a snapshot of the current state, with a sync
+        for each chunk."""
         states = (b"".join(replica.machine.snapshot()) for replica in self.replicas.values())
         state = max(map(len, states), default=0)
         chunks = -(-state // self.options.chunk_bytes)
         return chunks * (self.options.sync_max_us + CHUNK_TRIP_US)
 
     def judge(self) -> None:
-        """Check the final list against all operations."""
+        """Check the final content of the state machine against the history of the clients'
+        operations."""
         self.client_history.judge(self.members()[0].machine.operations)
 
     def state(self) -> str:
@@ -175,7 +180,8 @@ class SimGroupClient:
         self._try(operation)
 
     def _try(self, operation: SimOperation) -> None:
-        """Ask the last known leader. After a refusal, which is no outcome, ask another replica."""
+        """Send the operation to the last known leader, or sometimes to a random replica. A refused
+        operation is retried elsewhere."""
         if operation.outcome != "running":
             return
         target = self._leader

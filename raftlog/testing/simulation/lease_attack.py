@@ -1,15 +1,16 @@
-"""A fault that tests leases: it elects another leader as early as possible.
+"""A fault that tests lease reads by electing another leader as early as possible.
 
-A lease and the pledges that it relies on end almost at the same time. A lease that is too long
-shows only if a new leader is elected as soon as the pledges allow, and the old leader then gets a
-read. Random faults are too late by most of an election time-out. So one attack takes these steps:
+A leader's lease relies on its followers' pledges not to vote for a while, and both expire almost at
+the same time. A lease that is too long shows only if a new leader is elected as soon as the pledges
+allow, and the old leader then gets a read. Random faults are too late by most of an election
+timeout. So one attack takes these steps:
 
-1. the leader's clock runs as slow as the options allow, all others as fast; links are fast, except
-   for answers to the leader, which arrive late;
-2. the leader starts a round of reads, and is then isolated from the others; the late answers still
-   arrive;
-3. the others campaign repeatedly, until one of them leads;
-4. the new leader accepts a write, and the old one gets reads while it relies on its lease.
+1. The leader's clock runs as slow as the options allow, and all others as fast. Links are fast,
+   except for answers to the leader, which arrive late.
+2. The leader starts a round of reads, and is then isolated from the others. The late answers still
+   arrive.
+3. The others campaign repeatedly, until one of them leads.
+4. The new leader accepts a write, and the old one gets reads while it relies on its lease.
 """
 
 from __future__ import annotations
@@ -24,20 +25,22 @@ from raftlog.testing.simulation.workload import SimOperation, command
 from raftlog.types import Role
 
 STEP_US = 500
-"""Interval of the checks for the next step, and of the campaigns."""
+"""At this interval the attack checks whether it can take its next step, and repeats its
+campaigns."""
 LINK_US = (50, 200)
-"""Delays of the fast links."""
+"""During the attack, the delay of a fast link is within this range."""
 ROUND_TRIP_US = 5_000
 """Time to request a vote, make it durable and answer it, unless disks are slow."""
 
 IN_TIME = "leader elected within a round trip after a lease"
-"""The probe for an attack that was fast enough to reveal a lease that is slightly too long."""
+"""This probe counts the elections that came soon enough to reveal a lease that is slightly too
+long."""
 
 After = Callable[[int, Callable[[], None]], None]
 
 
 class LeaseAttack:
-    """Runs one attack at a time; `begin` does nothing during an attack.
+    """Tries to make a deposed leader serve a stale read from its lease. One attack runs at a time.
 
     `after(wait_us, callback)` calls back later, unless the fault phase has ended.
     """
@@ -55,7 +58,8 @@ class LeaseAttack:
         self._write: SimOperation | None = None
 
     def begin(self) -> None:
-        """Step 1."""
+        """Start an attack on the current leader by skewing clocks and links. Do nothing if one is
+        running, or there is no running leader."""
         leader = self._group.leader()
         if self._leader is not None or leader is None or leader.process.paused:
             return
@@ -90,7 +94,8 @@ class LeaseAttack:
     # ---------------------------------------------------------------------------------- step 2
 
     def _await_the_end_of_the_lease(self, leader: SimReplica) -> None:
-        """Wait until the old lease has ended, because it would answer reads without a round."""
+        """Wait until the leader's old lease has expired, because until then it answers reads
+        without asking its followers."""
         if self._failed(leader):
             return
         if self._trusts(leader):

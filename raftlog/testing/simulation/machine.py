@@ -17,7 +17,7 @@ OPERATION = Struct(">QB")
 """The header of a command: the id of its operation, and the number of items it adds."""
 _DIGEST = Struct(">I")
 SLICE = 50
-"""Number of items in one part of a snapshot."""
+"""A snapshot is produced in slices of this many list items."""
 
 
 class SimMachine:
@@ -27,7 +27,7 @@ class SimMachine:
 
     def __init__(self) -> None:
         self.digest = 0
-        """CRC-32 chained over every command."""
+        """This CRC-32 is chained over every applied command, so that replicas can be compared."""
         self.operations = array("Q")
 
     def apply(self, command: bytes, position: LogPosition) -> int:
@@ -39,7 +39,8 @@ class SimMachine:
         return base
 
     def snapshot(self) -> Iterator[bytes]:
-        """The digest, then the list in slices. Existing items never change."""
+        """Yield the digest, and then the list in slices. No copy is needed, because existing items
+        never change."""
         operations, count = self.operations, len(self.operations)
         yield _DIGEST.pack(self.digest)
         for at in range(0, count, SLICE):

@@ -23,7 +23,8 @@ WEATHERS = (
     LinkQuality(100, 20_000, duplicate=0.1, slow=0.1, slow_factor=200),
     LinkQuality(50, 200, loss=0.5),
 )
-"""Bad links: many losses and delays; packets that arrive terms later; every second packet lost."""
+"""The fault `weather` gives all links one of these qualities: many losses and delays, packets that
+arrive terms later, or every second packet lost."""
 
 
 SYNC_MIN_US = 100
@@ -55,7 +56,8 @@ class SimNemesis:
             self._schedule()
 
     def latency(self, node: int) -> Callable[[Random, bool], int]:
-        """The latency of a node's disk in microseconds, which a slow-disk fault raises."""
+        """Return a function that draws a node's disk latency in microseconds. A slow-disk fault
+        raises that latency."""
         options = self._cluster.options
 
         def draw(random: Random, background: bool) -> int:
@@ -201,7 +203,7 @@ class SimNemesis:
         self._heal_later()
 
     def _coup(self) -> None:
-        """Restart all replicas except the leader, which then elect another leader."""
+        """Isolate the leader and restart all other nodes, which then elect another leader."""
         leader = self._group().leader()
         if leader is None:
             return
@@ -259,7 +261,7 @@ class SimNemesis:
             node.process.pause(now + 10_000 + self._duration(2_000_000))
 
     def _late_loop(self) -> None:
-        """Let the loop of an overloaded machine run late repeatedly."""
+        """Pause a process briefly several times, like the event loop of an overloaded machine."""
         node, process = self._someone(), None
         if node.alive:
             process = node.process

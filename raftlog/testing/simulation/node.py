@@ -30,7 +30,8 @@ KEPT_FREE_BYTES = 2048
 
 
 class SimNode:
-    """A node over all its incarnations. Between two incarnations `alive` is False."""
+    """A simulated machine, whose disk outlives its processes. `alive` is False between a crash and
+    the next start."""
 
     def __init__(self, cluster: RaftWorld, replica_id: ReplicaId) -> None:
         options = cluster.options
@@ -43,9 +44,11 @@ class SimNode:
         self.replicas: dict[int, SimReplica] = {}
         """The replicas of the newest incarnation, by group."""
         self.crash_in = 0
-        """Number of steps until the process ends; 0: no crash is planned."""
+        """The process crashes after this many more steps of the engine. 0 means that no crash is
+        planned."""
         self.damaged = self._rot_due = False
-        """True if its disk was corrupted: it may refuse the data, but must never accept it."""
+        """`damaged` is True once the node's disk was corrupted on purpose. The node may then refuse
+        its data, but must never accept the damage."""
 
     @property
     def alive(self) -> bool:
@@ -54,19 +57,21 @@ class SimNode:
 
     @property
     def lost(self) -> bool:
-        """True if it can never start again."""
+        """Return whether the node can never start again, because its write-ahead log is damaged."""
         return self.id.node in self.cluster.lost
 
     @property
     def full(self) -> bool:
-        """True if less space is left than a careful host reserves."""
+        """Return whether the disk's free space is below the reserve, so that the node refuses new
+        entries."""
         disk = self.disk
         return disk.capacity_bytes is not None and disk.free_bytes() < KEPT_FREE_BYTES
 
     # ------------------------------------------------------------------------ start and crash
 
     def start(self, latency: Callable[[Random, bool], int], drift_ppm: int) -> None:
-        """Start a new process on the disk. It may end during the start."""
+        """Start a new process on the node's disk. The process may crash before its start is
+        complete."""
         cluster = self.cluster
         self.incarnation += 1
         process = cluster.reactor.process(
@@ -137,7 +142,8 @@ class SimNode:
         self.engine.coalesce_commits()
 
     def _failed(self, error: Exception) -> None:
-        """The engine has failed: end the process."""
+        """Crash the process because its engine has failed. An error that was not injected also
+        fails the run."""
         self.cluster.note(self.id.node, "failed", error)
         if not isinstance(error, (DiskFailed, OSError, ApplicationError)):
             self.cluster.found(error)
@@ -149,7 +155,8 @@ class SimNode:
         self.cluster.crashed(self)
 
     def fate(self) -> int:
-        """The seed that decides which unsynced data a crash loses; 0 if only the process ends."""
+        """Draw the seed that decides which unsynced data a crash loses. 0 kills only the process,
+        and loses nothing."""
         if self._rot_due or self.process.random.random() < 0.33:
             return 0
         return 1 + self.incarnation
@@ -169,7 +176,7 @@ class SimNode:
             cluster.probes["process killed, page cache kept"] += 1
 
     def note_log(self) -> None:
-        """Count the rare events of this incarnation's write-ahead log."""
+        """Add the rare events of the current process's write-ahead log to the run's probes."""
         wal, probes = self.engine.wal.statistics(), self.cluster.probes
         probes["log part recycled"] += max(0, wal.rolls - wal.parts)
         probes["no spare for lack of space"] += bool(wal.spare_failed)
@@ -189,7 +196,7 @@ class SimNode:
                 probes["crash with unsynced entries"] += 1
 
     def point(self) -> None:
-        """A point between two steps of the engine, where the process may end."""
+        """Count a step of the engine, and raise SimulatedCrash if a crash was planned for it."""
         if self.crash_in:
             self.crash_in -= 1
             if not self.crash_in:
@@ -199,12 +206,12 @@ class SimNode:
     # ------------------------------------------------------------------------- engine.Transport
 
     def connected(self, node: int) -> None:
-        """There is a new connection to `node`: tell the engine."""
+        """Tell the engine that there is a new connection to `node`."""
         peer = self.cluster.by_node[node]
         self.process.enter(lambda: self.engine.peer_connected(peer))
 
     def disconnected(self, node: int) -> None:
-        """The connection to `node` has ended: tell the engine."""
+        """Tell the engine that the connection to `node` has closed."""
         peer = self.cluster.by_node[node]
         self.process.enter(lambda: self.engine.peer_disconnected(peer))
 
@@ -239,7 +246,8 @@ class SimNode:
         self.receive(sender, frame)
 
     def receive(self, sender: int, frame: memoryview) -> None:
-        """Pass a frame to the engine, like a careful host."""
+        """Pass a frame to the engine, after telling it to refuse entries if the disk is nearly
+        full."""
         if self.full:
             self.engine.refuse_entries(True)
             if frames.kind(frame) == frames.RAFT and frames.has_data(decode(frame)[1]):
@@ -287,7 +295,7 @@ class SimNode:
         self.cluster.probes["a bit changed on disk"] += 1
 
     def repair(self) -> None:
-        """Cancel all planned failures, and make space."""
+        """Cancel all planned failures of this node, and lift the limit on its disk space."""
         self.crash_in = 0
         self._rot_due = False
         for replica in self.replicas.values():
@@ -303,7 +311,7 @@ class RaftWorld(Environment):
     process_type = SimProcess
     node_type = SimNode
     replica_type = SimReplica
-    """The class of replicas, which `raftlog.testing.shrinking` overrides."""
+    """`raftlog.testing.shrinking` overrides these classes to record and replay runs."""
 
     def __init__(
         self,
@@ -317,5 +325,6 @@ class RaftWorld(Environment):
         self.nodes = {n: self.node_type(self, replica) for n, replica in self.by_node.items()}
 
     def crashed(self, node: SimNode) -> None:
-        """A node's process has ended by itself."""
+        """Handle a node whose process has crashed at a planned point, or whose engine has
+        failed."""
         raise NotImplementedError

@@ -21,7 +21,7 @@ STEP_US = 60_000
 
 
 class Operator:
-    """Works on one membership change at a time; `stop` ends it at any point."""
+    """A simulated operator who changes a Raft group's members, one change at a time."""
 
     def __init__(self, group: SimGroup, random: Random) -> None:
         self._group = group
@@ -42,7 +42,7 @@ class Operator:
         self._later()
 
     def stop(self) -> None:
-        """Request no further steps."""
+        """Abandon the current membership change at whatever step it has reached."""
         self._aim.clear()
 
     def _later(self) -> None:

@@ -36,13 +36,15 @@ FAULTS = (
     "disk_full",
     "application_error",
 )
-"""Every kind of fault that may be drawn at any time."""
+"""Any seed may draw these kinds of faults, whatever its other options are."""
 
 BIT_ROT = "bit_rot"
-"""Loses a replica for good, so it is only used with an intact majority and fixed members."""
+"""This fault loses a replica for good, so it is only used with an intact majority and fixed
+members."""
 
 SIEGE = "siege"
-"""Only used with lease reads; see `raftlog.testing.simulation.lease_attack`."""
+"""This fault attacks leases, and is only used with lease reads
+(`raftlog.testing.simulation.lease_attack`)."""
 
 ALL_FAULTS = (*FAULTS, BIT_ROT, SIEGE)
 
@@ -57,15 +59,16 @@ SNAPSHOTS_OVER_BAD_LINKS: Final[Mapping[str, Any]] = {
     "sync_max_us": 30_000,
     "quality": LinkQuality(delay_min_us=50, delay_max_us=60_000, duplicate=0.5, slow=0.3),
 }
-"""Late packets arrive while a follower installs a snapshot and leaders change.
+"""With these options, late packets arrive while a follower installs a snapshot and leaders change.
 
-Random options rarely combine these.
+Randomly drawn options rarely produce that combination.
 """
 
 
 @dataclass(frozen=True, slots=True)
 class SimOptions:
-    """One run. Times are virtual microseconds, probabilities 0..1."""
+    """The options of one simulated run. Times are virtual microseconds, and probabilities are from
+    0 to 1."""
 
     seed: int
     nodes: int = 3
@@ -86,7 +89,8 @@ class SimOptions:
     quality: LinkQuality = LinkQuality()
     timing: Timing = Timing()
     pass_us: int = 0
-    """A loop collects events for up to this long before the engine's pass; 0: after each event."""
+    """The event loop collects events for up to this long before the engine flushes. With 0 it
+    flushes after each event."""
     snapshot_every: int = 0
     """Take a snapshot when this many entries have been applied since the last; 0: never."""
     chunk_bytes: int = 1024
@@ -98,11 +102,11 @@ class SimOptions:
     """Segment size of the write-ahead log; small, so that segments are recycled all the time."""
     coalesce_after_us: int = -1
     """Node n calls `Engine.coalesce_commits` n times this long after each start, so that old and
-    new behaviour meet as in an upgrade; -1: never."""
+    new behaviour meet as in an upgrade. With -1 no node calls it."""
 
     @staticmethod
     def draw(seed: int, *, seconds: float = 10) -> SimOptions:
-        """Draw the options of `seed`."""
+        """Return the random options that belong to `seed`, with a fault phase of `seconds`."""
         random = Random(f"options/{seed}")
         chosen = random.sample(FAULTS, random.randint(0, 7))
         quick = random.random() < 0.5
@@ -151,7 +155,7 @@ class SimOptions:
 
 
 def _with_leases(options: SimOptions) -> SimOptions:
-    """The same options with lease reads, and with faults that test leases."""
+    """Return `options` with lease reads turned on, and with the faults that test leases."""
     random = Random(f"leases/{options.seed}")
     chosen = {*options.faults, "coup", "transfer", SIEGE}
     drift_ppm = random.choice((0, 50_000, 200_000))

@@ -15,12 +15,14 @@ from raftlog.testing.network import LinkQuality
 from raftlog.testing.simulation.options import ALL_FAULTS, SECOND_US, SimOptions
 
 _ELSEWHERE = ("seed", "fault_phase_us")
-"""Fields with arguments of their own."""
+"""These fields of `SimOptions` are set by `--seed` and `--seconds`, and get no generated
+argument."""
 NAMES = tuple(item.name for item in fields(SimOptions) if item.name not in _ELSEWHERE)
 NONE = "none"
-"""An empty list of faults."""
+"""`--faults none` runs without faults."""
 PLAIN = "plain"
-"""First in a list of fields: the other fields have their defaults instead of the drawn values."""
+"""If this word comes first in `--quality` or `--timing`, the fields that are not listed get their
+defaults instead of the drawn values."""
 
 
 def count(text: str) -> int:
@@ -78,7 +80,7 @@ def _checked(options: SimOptions) -> SimOptions:
 
 
 def overridden(given: argparse.Namespace) -> bool:
-    """True when any option was given."""
+    """Return whether the command line overrides any of the options that a seed draws."""
     return any(getattr(given, name) is not None for name in NAMES)
 
 

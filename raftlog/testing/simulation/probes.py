@@ -11,7 +11,7 @@ from collections import Counter
 from raftlog.testing.simulation.lease_attack import IN_TIME
 
 SWEEP_SEEDS = 150
-"""Number of seeds, of ten seconds each, that reach all probes."""
+"""A sweep of this many seeds, of ten virtual seconds each, must reach every expected probe."""
 
 EXPECTED = (
     "change refused: ChangeRefused",
@@ -53,5 +53,5 @@ EXPECTED = (
 
 
 def missing(probes: Counter[str]) -> list[str]:
-    """The probes that were never reached."""
+    """Return the names of the rare code paths that a sweep should have taken, and did not."""
     return [path for path in EXPECTED if not probes[path]]

@@ -12,14 +12,19 @@ Callback = Callable[[], None]
 
 
 class SimulatedCrash(BaseException):
-    """Raised where the process ends. No code may catch it, like SIGKILL."""
+    """This is raised at the point where a simulated process crashes. Like SIGKILL, the code under
+    test must not catch it."""
 
 
 CRASHES = (SimulatedCrash, PowerCut)
 
 
 class SimProcess(VirtualProcess):
-    """Set `crashed`, the callback for a crash, and `pass_us` before use."""
+    """A virtual process that can crash in the middle of a callback, and that batches deferred
+    calls.
+
+    Before use, set `pass_us`, and `crashed`, the callback for a crash.
+    """
 
     __slots__ = ("_soon", "crashed", "pass_us")
 
@@ -45,7 +50,8 @@ class SimProcess(VirtualProcess):
             callback()
 
     def enter(self, callback: Callback) -> None:
-        """Handle an event from outside, when a paused process resumes. Dropped after a crash."""
+        """Run `callback` in this process, now or when its pause ends. After a crash the callback is
+        dropped."""
         self._run(callback)
 
     def _run(self, callback: Callback) -> None:

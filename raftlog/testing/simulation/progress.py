@@ -21,10 +21,12 @@ COUNTERS = ("operations", "probes")
 
 
 class SweepProgress:
-    """The state of one sweep. `summary` has the totals so far; call `save` after more seeds."""
+    """The saved progress of a run over many seeds. `summary` has the totals so far; call `save`
+    after more seeds."""
 
     def __init__(self, path: Path, sweep: dict[str, Any]) -> None:
-        """`sweep` identifies the sweep (JSON values); Misconfigured if the file is from another."""
+        """Load the file if it exists. `sweep` identifies the sweep by JSON values, and
+        Misconfigured is raised if the file belongs to another."""
         self._path = path
         self._sweep = sweep
         self.summary = Summary()

@@ -25,7 +25,8 @@ NEVER = 1 << 62
 
 
 class ApplicationError(Exception):
-    """An unexpected error of an application, raised where no exception is allowed."""
+    """The nemesis injects this error while an entry is applied, where an application must not raise
+    any."""
 
 
 class Home(Protocol):
@@ -80,17 +81,17 @@ class SimReplica(MachineReplica[int]):
 
     @property
     def node(self) -> Node:
-        """The core; GroupOffline if this replica is out of service."""
+        """Return the replica's Raft core. Raise GroupOffline if the replica is offline."""
         return self.group.node
 
     @property
     def alive(self) -> bool:
-        """True if its process runs, even paused, and it is in service."""
+        """Return whether the replica is online and its process is running or paused."""
         return self.process.alive and self._group is not None and not self.offline_reason
 
     @property
     def leads(self) -> bool:
-        """True if it is alive and leads, as far as it knows."""
+        """Return whether the replica is alive and believes that it is the leader."""
         return self.alive and self.node.role is Role.LEADER
 
     @property
@@ -100,11 +101,12 @@ class SimReplica(MachineReplica[int]):
 
     @property
     def next_offset(self) -> int:
-        """Length of the list: offsets are dense from 0."""
+        """Return the length of the state machine's list, which is the next offset because offsets
+        have no gaps."""
         return len(self.machine.operations)
 
     def note(self, word: str, *details: object) -> None:
-        """Add to the trace."""
+        """Add an event of this replica to the run's trace."""
         self.home.note(self.id.node, word, *details)
 
     # ------------------------------------------------------------------------------- requests
@@ -171,17 +173,18 @@ class SimReplica(MachineReplica[int]):
         self._probes["writes lost in a crash"] += self.directory.recovered(image)
 
     def joined(self, group: Group) -> None:
-        """The engine runs the group from now on."""
+        """Attach the replica to its group in the engine, and check the state in which it starts."""
         self._group = group
         self._checker.started(self)
         self._checker.applied(self)
 
     def observed(self) -> None:
-        """The core has handled one input."""
+        """Run the invariant checks that follow each input to the Raft core."""
         self._checker.observed(self)
 
     def decided(self, ready: Ready) -> None:
-        """The engine is about to carry out a Ready."""
+        """Check a Ready before the engine carries it out, and record its writes in the model of the
+        directory."""
         self._decided = True
         self.note("ready", ready)
         checker, directory = self._checker, self.directory
@@ -202,7 +205,8 @@ class SimReplica(MachineReplica[int]):
                 self._probes["snapshot over a log that reaches it"] += 1
 
     def settled(self) -> None:
-        """The pass of a Ready has ended."""
+        """Check that core, log and state machine agree, if the engine has carried out a Ready since
+        the last check."""
         if self._decided and self.alive and self.group.pause.is_running:
             self._decided = False
             self._checker.settled(self)

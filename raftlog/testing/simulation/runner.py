@@ -25,18 +25,19 @@ _NO_BREAK = "\x1f"
 
 @dataclass(frozen=True, slots=True)
 class FailedSeed:
-    """A seed whose run failed."""
+    """The outcome of a seed whose simulation broke an invariant or raised an exception."""
 
     seed: int
     invariant: str
     """The name of the invariant, or the type of an exception from the code under test."""
     report: str
-    """The report, as text."""
+    """The report has the error, the last lines of the trace, and the command that reproduces the
+    run."""
 
 
 @dataclass(slots=True)
 class Summary:
-    """The totals of many seeds."""
+    """The totals and the failures of a simulation over many seeds."""
 
     seeds: int = 0
     events: int = 0

@@ -17,15 +17,16 @@ from raftlog.types import HardState, ReplicaId
 
 Event = tuple[object, ...]
 PLAIN = frozenset((int, str))
-"""The types of most values in events."""
+"""Most values in events have these types, which `describe` formats without further checks."""
 KEPT = 400
-"""Number of events kept if only the last lines before a failure are needed."""
+"""A trace that is not `whole` keeps only this many of the latest events, for the report of a
+failure."""
 LINES_HASHED = 1000
-"""Number of lines hashed at a time."""
 
 
 class Trace:
-    """A log of (time in us, node, word, details...)."""
+    """The events of a simulated run, each a tuple of (time in microseconds, node, word,
+    details...)."""
 
     __slots__ = ("_events", "add")
 
@@ -40,7 +41,7 @@ class Trace:
         return map(line, islice(self._events, start, None))
 
     def digest(self) -> str:
-        """SHA-256 over every kept line."""
+        """Return the SHA-256 of all kept lines, by which two runs can be compared."""
         digest = sha256()
         lines = self.lines()
         while some := list(islice(lines, LINES_HASHED)):
@@ -49,7 +50,7 @@ class Trace:
 
 
 def line(event: Event) -> str:
-    """One event as text."""
+    """Format one event of a trace as a line of text."""
     time, node, word, *details = event
     who = "-" if node == -1 else f"n{node}"
     return f"{time:>10} {who:<3} {word} " + " ".join(map(describe, details))
@@ -84,7 +85,8 @@ def describe(value: object) -> str:
 
 
 def _parts(ready: Ready) -> Iterator[str]:
-    """Format the parts of a Ready. Only the types of messages, whose arrivals are traced too."""
+    """Format the parts of a Ready. Messages are shown only by type, because their arrivals are
+    traced in full."""
     yield f"#{ready.number} commit={ready.commit}"
     if ready.soft_state is not None:
         yield f"{ready.soft_state.role.name}@{ready.soft_state.term}"

@@ -23,12 +23,13 @@ class SimOperation:
 
     id: int
     span: int
-    """Number of offsets it writes; 0 for a read."""
+    """The operation appends this many items to the list. It is 0 for a read."""
     floor: int
     """The list was at least this long when the operation began."""
     outcome: str = "running"
     end: int = 0
-    """For an ok write the offset after it; for an ok read the length it saw."""
+    """After a successful write this is the offset that follows it; after a successful read, the
+    length of the list that it saw."""
 
 
 class OperationHistory:
@@ -41,13 +42,16 @@ class OperationHistory:
         self.counts: Counter[str] = Counter()
 
     def invoke(self, span: int) -> SimOperation:
-        """A new operation begins."""
+        """Record the start of a write of `span` items, or of a read if `span` is 0."""
         operation = SimOperation(len(self.operations) + 1, span, self.longest)
         self.operations[operation.id] = operation
         return operation
 
     def finish(self, operation: SimOperation, outcome: str, base: int = 0) -> None:
-        """An operation ended. `base` is the first offset of an ok write, or the length read."""
+        """Record an operation's outcome, and raise Violation if it is not linearizable.
+
+        `base` is the first offset of a successful write, or the length that a read saw.
+        """
         operation.outcome = outcome
         self.counts[f"{'write' if operation.span else 'read'} {outcome}"] += 1
         if outcome != "ok":
@@ -63,7 +67,11 @@ class OperationHistory:
         self.longest = max(self.longest, operation.end)
 
     def judge(self, final: Sequence[int], *, whole: bool = True) -> None:
-        """Check the final list against all operations. It may still grow unless it is `whole`."""
+        """Check that the final list has every acknowledged write, and no failed, repeated or
+        unknown one.
+
+        Unless the list is `whole`, it may still grow, so writes beyond its end are not required.
+        """
         found = Counter(final)
         for number, count in found.items():
             operation = self.operations.get(number)
