@@ -1,14 +1,16 @@
-"""`quorate bench`: load for any Kafka cluster, and what it shows.
+"""`quorate bench` puts load on any Kafka cluster, and reports its throughput and latency.
 
-A `plan` says what to do. `rounds` does it with each cluster in turn, on a topic of its own:
-`producing` writes as fast as the cluster takes it, `reading` fetches that without decoding records,
-and `pacing` writes at a fixed rate. `report` makes figures and remarks of the rounds, and `page`
-draws them. The project's own benchmarks produce with `producing` too.
+A `plan` describes the run. `rounds` runs one trial (a *round* in the code) against one cluster, on
+a topic from `topics`. In a trial, `producing` writes as fast as the cluster accepts, `reading`
+fetches those records without decoding them, and `pacing` writes at a fixed rate. `report` turns the
+trials into figures and remarks, and `page` plots them. The project's own benchmarks use `producing`
+too.
 
 Rules:
 
 - A latency begins when the record was due, not when it was sent. So a stall counts for every record
   that it has held up, and not only for those in flight (no coordinated omission).
-- No figure stands alone if the client may have been its limit, or if records have failed.
+- A figure comes with a remark if the client may have been the bottleneck, or if records have
+  failed.
 - Nothing is kept for each record: `statistics` has summaries of a fixed size.
 """

@@ -1,4 +1,4 @@
-"""The result as one HTML file with plots, which has no scripts and needs no network."""
+"""Render a benchmark's result as one HTML file with plots, which needs no scripts or network."""
 
 from __future__ import annotations
 
@@ -20,13 +20,15 @@ NINES_MAX: Final = 6
 POINTS_A_NINE: Final = 30
 
 Course = tuple[float, Sequence[float]]
-"""Of one round: the length of an interval, and a value for each."""
+"""One trial's time series is the length of an interval in seconds, and a value for each
+interval."""
 Axis = tuple[Callable[[float], float], list[tuple[float, str]]]
-"""The position of a value, and the positions and labels of lines."""
+"""An axis is a function from values to positions, and the positions and labels of its grid
+lines."""
 
 
 def render(found: Figures, sides: Sequence[Side], when: str) -> bytes:
-    """`found` is the `report.document` of `sides`."""
+    """Return the benchmark's HTML page. `found` must be the `report.document` of `sides`."""
     title = f"quorate bench: {' and '.join(side.name for side in sides)}"
     return page(
         title,
@@ -127,7 +129,7 @@ def _bars(rates: Sequence[Figures]) -> Element:
 def _over_time(
     sides: Sequence[Sequence[Course]], axis: Axis, *, without_zeros: bool = False
 ) -> Element:
-    """Each round has the same width."""
+    """Plot the trials one after another along the time axis, each with the same width."""
     up, levels = axis
     round_s = max(step_s * len(values) for side in sides for step_s, values in side)
     count = len(sides[0])
@@ -146,7 +148,7 @@ def _over_time(
 
 
 def _by_percentile(histograms: Sequence[LatencyHistogram], axis: Axis) -> Element:
-    """Each further nine, as in 99% and 99.9%, has the same width."""
+    """Plot latency by percentile, where each further nine (99%, 99.9%) gets the same width."""
     up, levels = axis
     nines = min(max(ceil(log10(max(each.count for each in histograms))), 1), NINES_MAX)
     across, marks = Scale(0, nines, LEFT, RIGHT), []

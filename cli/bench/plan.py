@@ -1,4 +1,4 @@
-"""What a run is to do, and the values of its records."""
+"""Describe a benchmark run, and generate or load the values of its records."""
 
 from __future__ import annotations
 
@@ -13,35 +13,35 @@ from typing import Final, NamedTuple
 from metadata.input import files
 
 RANDOM_BYTES: Final = 4 * 2**20
-"""More than a batch has, so that compression finds no value twice."""
+"""The random values total more than a batch holds, so that compression finds no value twice."""
 VALUES_MAX: Final = 100_000
 
 
 class MeasurementLength(NamedTuple):
-    """How long a measurement or its warm-up lasts: until either is reached."""
+    """A measurement or a warm-up ends after this time or this many records, whichever is first."""
 
     seconds: float = inf
     records: int = sys.maxsize
 
     def at(self, per_second: float) -> int:
-        """The number of records at a fixed rate."""
+        """Return how many records the measurement has at a fixed rate."""
         return round(min(self.seconds * per_second, self.records))
 
 
 @dataclass(frozen=True, slots=True)
 class BenchPlan:
-    """The same for each cluster."""
+    """A plan has the parameters of a benchmark, which are the same for every cluster compared."""
 
     values: Sequence[bytes]
-    """Records have these in turn."""
+    """The producer cycles through these record values."""
     counted: MeasurementLength
     warmup: MeasurementLength
     rounds: int
     at_full_speed: bool
     per_second: float | None
-    """The rate for latencies, if they are measured."""
+    """Latency is measured at this many records per second. None skips that measurement."""
     topic: str | None
-    """The user's. Without one, each round creates and deletes its own."""
+    """This is the topic that the user named. If None, each trial creates and deletes its own."""
     writes: bool
     partitions: int
     replication_factor: int | None
@@ -51,17 +51,20 @@ class BenchPlan:
 
     @property
     def record_bytes(self) -> float:
-        """The mean size of a value."""
+        """Return the mean size of a record's value in bytes."""
         return sum(map(len, self.values)) / len(self.values)
 
 
 def random_values(size: int) -> list[bytes]:
-    """Values that cannot be compressed."""
+    """Return random record values of `size` bytes, which cannot be compressed."""
     return [os.urandom(size) for _ in range(min(RANDOM_BYTES // size + 1, VALUES_MAX))]
 
 
 def values_in(path: Path) -> tuple[list[bytes], bool]:
-    """The first lines of a file that are not empty, and whether these are all. InvalidFile."""
+    """Return a file's first non-empty lines as record values, and whether that is the whole file.
+
+    Raises InvalidFile if the file cannot be read or has no such line.
+    """
     values: list[bytes] = []
     size = 0
     for line in filter(None, files.lines(path, files.RECORDS, binary=True)):

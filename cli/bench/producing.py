@@ -1,4 +1,4 @@
-"""librdkafka's producer at full speed, for `quorate bench` and the project's benchmarks."""
+"""Drive librdkafka's producer at full speed, for `quorate bench` and the project's benchmarks."""
 
 from __future__ import annotations
 
@@ -23,22 +23,22 @@ SETTINGS: Final[dict[str, Any]] = {
     "batch.num.messages": 10_000,
 }
 BURST: Final = 500
-"""So many records are handed over between two looks at the clock."""
+"""This many records are handed to the producer between two checks of the clock."""
 GREETING_S: Final = 20.0
 PATIENCE_S: Final = 60.0
-"""The longest wait for a cluster that makes no progress."""
+"""A benchmark waits at most this long for a cluster that makes no progress."""
 LOOK_S: Final = 0.1
 
 Look = Callable[[int], object]
-"""Is called often, with the number of records that are done. It may end the work by raising."""
+"""This progress callback gets the number of finished records, and may abort the work by raising."""
 
 
 def unwatched(done: int) -> None:
-    """A `Look` that does nothing."""
+    """Ignore progress. This is the default `Look` callback."""
 
 
 class Deliveries:
-    """Counts delivery reports."""
+    """This delivery callback counts the records that succeeded and failed."""
 
     def __init__(self) -> None:
         self.good = 0
@@ -46,7 +46,7 @@ class Deliveries:
         self.last_error = ""
 
     def __call__(self, error: KafkaError | None, message: Message) -> None:
-        """librdkafka's on_delivery."""
+        """Count one delivery report. librdkafka calls this as `on_delivery`."""
         if error is None:
             self.good += 1
         else:
@@ -55,22 +55,22 @@ class Deliveries:
 
 
 class Produced(NamedTuple):
-    """The result of `saturate`."""
+    """These are the measurements of producing at full speed, as `saturate` returns them."""
 
     sent: int
     deliveries: Deliveries
     seconds: float
     client_cores: float
-    """Of the whole process."""
+    """This is the mean number of CPU cores that the whole client process used."""
     sender_cores: float
-    """Of the one thread that hands records over."""
+    """This is the share of a CPU core that the thread calling `produce` used."""
     queue_was_full: bool
     timeline: Timeline
-    """Of acknowledgements."""
+    """This counts the acknowledged records over time."""
 
 
 def flush(producer: Producer, limit_s: float, look: Callable[[], object]) -> None:
-    """Wait for all delivery reports, at most so long."""
+    """Wait up to `limit_s` for all delivery reports, and call `look` regularly meanwhile."""
     end = time.perf_counter() + limit_s
     while producer.flush(LOOK_S) and time.perf_counter() < end:
         look()
@@ -79,7 +79,8 @@ def flush(producer: Producer, limit_s: float, look: Callable[[], object]) -> Non
 def greet(
     producer: Producer, topic: str, partitions: int, value: bytes, look: Look = unwatched
 ) -> str:
-    """Write a record to each partition, which opens the connections. Returns what went wrong."""
+    """Open the connections by writing a record to each partition. Return an error message, or
+    ""."""
     done = Deliveries()
     for partition in range(partitions):
         try:
@@ -102,8 +103,11 @@ def saturate(
     look: Look = unwatched,
     drain_s: float = PATIENCE_S,
 ) -> Produced:
-    """Hand over as many records as the producer takes, to the partitions in turn. The time ends
-    with the last delivery report, or `drain_s` after the last record."""
+    """Produce as fast as the producer accepts records, round-robin across the partitions.
+
+    The measured time ends with the last delivery report, or `drain_s` after the last record was
+    sent.
+    """
     done, timeline, value = Deliveries(), Timeline(), cycle(values).__next__
     begin, cpu_begin, own_begin = time.perf_counter(), time.process_time(), time.thread_time()
     end, send, poll = begin + span.seconds, producer.produce, producer.poll

@@ -1,4 +1,4 @@
-"""A consumer that costs next to nothing for each record: it reads only the headers of batches.
+"""The benchmark's consumer reads only the headers of batches, so records cost it almost nothing.
 
 Each leader has its own thread and client, with one fetch in flight that waits for no other.
 """
@@ -19,13 +19,16 @@ from partitions.records.header import MAGIC_AT, check_magic
 WAIT_MS: Final = 100
 RESPONSE_BYTES: Final = 16 * 2**20
 _VERSIONS: Final = range(4, 13)
-"""Those with the topic's name."""
+"""These versions of Fetch identify a topic by its name, and not by its id."""
 
 Batches = list[tuple[BatchHeader, memoryview]]
 
 
 def whole_batches(records: memoryview) -> Iterator[tuple[BatchHeader, memoryview]]:
-    """Kafka may cut the last batch of a response short. Raises KafkaError for old formats."""
+    """Yield the complete batches of a Fetch response, whose last batch Kafka may have truncated.
+
+    Raises KafkaError for old message formats.
+    """
     while len(records) >= HEADER_BYTES:
         check_magic(records[MAGIC_AT])
         header = parse_header(records)
@@ -36,12 +39,13 @@ def whole_batches(records: memoryview) -> Iterator[tuple[BatchHeader, memoryview
 
 
 class BenchReader:
-    """Reads partitions of one topic, from given offsets on."""
+    """This fetches the partitions of one topic from given offsets on, in one thread per leader."""
 
     def __init__(
         self, client: Client, topic: str, offsets: Mapping[int, int], fetch_bytes: int
     ) -> None:
-        """`client` is a pattern for its own. `fetch_bytes` is for each partition."""
+        """The reader's own clients copy `client`. `fetch_bytes` limits each partition's
+        response."""
         self._topic, self._fetch_bytes = topic, fetch_bytes
         self._offsets = dict(offsets)
         self._clients = [
@@ -52,10 +56,10 @@ class BenchReader:
         self._leaders: dict[int, Address | None] = {}
         self._have_moved = False
         self.stopped = False
-        """Set it to end `read`."""
+        """Setting this to true makes `read` return."""
 
     def close(self) -> None:
-        """For good."""
+        """Stop reading and close all connections. The reader cannot be used again."""
         self.stopped = True
         for client in self._clients:
             client.close()
@@ -80,9 +84,11 @@ class BenchReader:
         return None if broker is None else broker.address
 
     async def read(self, ends: Mapping[int, int], take: Callable[[Batches], object]) -> None:
-        """Give `take` the batches of data before these offsets; threads call it at the same time,
-        and it must not keep them. Errors that may pass are outlasted, so the caller has to watch
-        the progress."""
+        """Fetch each partition up to its offset in `ends`, and pass the data batches to `take`.
+
+        Several threads call `take` at once, and it must not keep the batches. Retriable errors are
+        retried forever, so the caller has to watch the progress.
+        """
         network = self._clients[0].network
         while not self.stopped and any(self._offsets[n] < end for n, end in ends.items()):
             if self._have_moved or not self._assignments:
@@ -143,7 +149,8 @@ class BenchReader:
         ends: Mapping[int, int],
         take: Callable[[Batches], object],
     ) -> dict[TopicPartition, ClientError | None]:
-        """Move on, and return the errors."""
+        """Pass a response's batches to `take`, advance the offsets, and return partitions'
+        errors."""
         if response.error_code:
             raise ClientError.of(response.error_code, address=leader)
         errors: dict[TopicPartition, ClientError | None] = {}

@@ -1,7 +1,7 @@
-"""The figures of all rounds, and what a reader has to know about them.
+"""Compute a benchmark's figures from its trials, with remarks on how far they can be trusted.
 
-Rates are medians of the rounds. Percentiles are of the records of all rounds together: a median of
-percentiles would hide a stall.
+Rates are medians of the trials. Percentiles cover the records of all trials together, because a
+median of percentiles would hide a stall.
 """
 
 from __future__ import annotations
@@ -21,7 +21,8 @@ from cli.bench.statistics import LatencyHistogram
 PERCENTILES: Final = {"p50": 0.5, "p95": 0.95, "p99": 0.99, "p99.9": 0.999, "max": 1.0}
 LATENCIES: Final = {"acknowledgement": "acknowledgement", "end_to_end": "end to end"}
 BUSY_CORES: Final = 0.85
-"""Python cannot use much more than one."""
+"""A client that uses this many cores may be the bottleneck: Python cannot use much more than
+one."""
 RISE: Final = 1.1
 SHORT_S: Final = 0.5
 LATE_S: Final = 0.001
@@ -31,14 +32,15 @@ Figures = dict[str, Any]
 
 @dataclass(slots=True)
 class Side:
-    """A cluster, and its rounds so far."""
+    """This is one of the clusters that a benchmark compares, with the trials that it has
+    finished."""
 
     name: str
     rounds: list[Round] = field(default_factory=list)
 
     @property
     def produced(self) -> list[Produced]:
-        """Of each round; likewise below."""
+        """Return the result of producing at full speed from each trial that measured it."""
         return [each.produced for each in self.rounds if each.produced is not None]
 
     @property
@@ -50,12 +52,13 @@ class Side:
         return [each.paced for each in self.rounds if each.paced is not None]
 
     def latencies(self, kind: str) -> LatencyHistogram:
-        """One of `LATENCIES`, of all rounds."""
+        """Merge the histograms of all trials for one kind of latency, which is a key of
+        `LATENCIES`."""
         return LatencyHistogram(getattr(each, kind).histogram for each in self.paced)
 
 
 def document(plan: BenchPlan, settings: dict[str, str], sides: Sequence[Side]) -> Figures:
-    """The result as JSON. `settings` are the producer's, without secrets."""
+    """Return the benchmark's result for JSON. `settings` are the producer's, without secrets."""
     return {
         "record_bytes": round(plan.record_bytes) if plan.writes else None,
         "producer_settings": settings if plan.writes else None,
@@ -133,7 +136,7 @@ def _percentiles(histogram: LatencyHistogram) -> dict[str, float | None]:
 
 
 def _problems(side: Side) -> Iterator[str]:
-    """What did not go as planned."""
+    """Yield a sentence for each failure of the run, such as lost records or a missed rate."""
     if failed := sum(each.sent - each.deliveries.good for each in side.produced):
         why = max(each.deliveries.last_error for each in side.produced) or "no response"
         yield f"At full speed, {failed:,} records were not acknowledged: {why}."
@@ -194,14 +197,15 @@ def _doubts_of_latencies(side: Side) -> Iterator[str]:
 
 
 def figure(value: float | None) -> str:
-    """A number with about three digits."""
+    """Format a number with about three significant digits, or None as a dash."""
     if value is None:
         return "-"
     return f"{value:,.{0 if value >= 100 else 1 if value >= 10 else 2}f}"
 
 
 def table(found: Figures) -> tuple[list[str], list[list[str]]]:
-    """Titles and rows, with a column for each cluster, and the ratio if there are two."""
+    """Return the result table's titles and rows: a column per cluster, and a ratio if there are
+    two."""
     clusters = found["clusters"]
     titles = ["", *(each["bootstrap"] for each in clusters)]
     columns = [dict(_lines(each)) for each in clusters]
@@ -228,7 +232,7 @@ def _lines(cluster: Figures) -> Iterator[tuple[str, float | None]]:
 
 
 def conditions(found: Figures) -> str:
-    """A sentence on what was measured."""
+    """Describe what was measured: the trials, partitions, replicas, record size and settings."""
     clusters = found["clusters"]
 
     def of_each(name: str) -> str:
@@ -245,7 +249,7 @@ def conditions(found: Figures) -> str:
 
 
 def remarks(found: Figures) -> list[str]:
-    """Those of all clusters."""
+    """Return the remarks on all clusters, each prefixed with its cluster if there are several."""
     clusters = found["clusters"]
     return [
         f"{each['bootstrap']}: {text}" if len(clusters) > 1 else text

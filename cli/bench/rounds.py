@@ -1,4 +1,4 @@
-"""One round with one cluster: its measurements, with real clients, threads and time."""
+"""Run one trial (a *round*) of the benchmark against one cluster, with real clients and time."""
 
 from __future__ import annotations
 
@@ -38,18 +38,22 @@ from partitions.tools.target import Target
 from partitions.tools.threads import run_in_background, started
 
 PACED_SETTINGS: Final = {**producing.SETTINGS, "max.in.flight.requests.per.connection": 5}
-"""As in Java's producer. Without this limit, librdkafka's batches do not grow when a broker falls
-behind, and Kafka, which takes a connection's requests one by one, never catches up."""
+"""At a fixed rate, the producer has at most five requests in flight, as Java's has.
+
+Without this limit, librdkafka's batches do not grow when a broker falls behind, and Kafka, which
+handles a connection's requests one by one, never catches up.
+"""
 SWITCH_S: Final = 0.0005
-"""How long a thread may keep the others waiting. Python's 5 ms would show in the latencies."""
+"""Threads switch this often during a paced run. Python's default of 5 ms would show in
+latencies."""
 _NUMBER: Final = struct.Struct(">q")
 _MARKER_BYTES: Final = 4
-"""A key at the fixed rate is a marker of the run, and the record's number."""
+"""At a fixed rate, a key is a random marker of this size followed by the record's number."""
 
 
 @dataclass(slots=True)
 class Consumed:
-    """What was read at full speed."""
+    """These are the measurements of consuming at full speed."""
 
     records: int = 0
     batch_bytes: int = 0
@@ -59,7 +63,7 @@ class Consumed:
 
 @dataclass(slots=True)
 class Round:
-    """The results, as far as the plan asks for them."""
+    """This holds the results of one trial. A measurement that the plan leaves out is None."""
 
     topic: BenchTopic
     produced: Produced | None = None
@@ -69,7 +73,8 @@ class Round:
 
 
 def run_round(target: Target, plan: BenchPlan, title: str, check: Callable[[], object]) -> Round:
-    """`check` is called often, and may end the round by raising."""
+    """Run one trial against the target. `check` is called often, and may abort the trial by
+    raising."""
     with connecting.connected(target) as client, topic_for(client, plan) as topic:
         if isinstance(client.network, Sockets):
             client.network.reuses_buffers = True
@@ -129,7 +134,11 @@ class _Measuring:
         return complete(offsets(self.client, self.topic, at))
 
     def _watch(self, doing: str, gap_s: float = 0.0) -> Look:
-        """Reports progress, and ends a wait without any. `gap_s` is the time between records."""
+        """Return a callback that reports progress, and raises TimedOut if there is none for too
+        long.
+
+        `gap_s` is the planned time between two records, which does not count as a stall.
+        """
         progress = ProgressReporter("records", self.plan.reporting_s)
         last, since_s, is_said = 0, time.monotonic(), False
 
@@ -151,7 +160,8 @@ class _Measuring:
 
     @contextmanager
     def _producer(self, settings: dict[str, Any]) -> Iterator[Producer]:
-        """One that has written to each partition. It sends nothing after the block."""
+        """Yield a producer that has written to each partition. Its queue is purged after the
+        block."""
         producer = clients.producer(self.target, **settings)
         try:
             name, partitions, _ = self.topic
@@ -246,7 +256,7 @@ class _Measuring:
 
 
 def _receive(pacer: Pacer, marker: bytes, turn: threading.Lock, batches: Batches) -> None:
-    """Others may write to the user's topic too."""
+    """Report our records to the pacer. Keys without the marker are other producers' records."""
     at_s, size = time.perf_counter(), len(marker) + _NUMBER.size
     records = (each for _, batch in batches for each in iter_records(batch, errors="replace"))
     keys = (record.key or b"" for record in records)
@@ -261,8 +271,10 @@ def _cores(begin: float, cpu_begin: float) -> float:
 
 @contextmanager
 def _polled(producer: Producer) -> Iterator[None]:
-    """Take delivery reports on another thread: `poll` only waits for whole milliseconds, which is
-    too coarse for the schedule."""
+    """Poll for delivery reports in another thread while the block runs.
+
+    `poll` only waits for whole milliseconds, which is too coarse for the sender's schedule.
+    """
     over = threading.Event()
 
     def poll() -> None:

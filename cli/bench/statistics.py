@@ -1,4 +1,4 @@
-"""Summaries of any number of measurements, in constant memory."""
+"""Summarize any number of measurements in constant memory."""
 
 from __future__ import annotations
 
@@ -9,16 +9,17 @@ from typing import Final
 
 LEAST_S: Final = 1e-6
 STEP: Final = 1.01
-"""The ratio of a bucket's bounds. There are 2,600 buckets between a microsecond and two days."""
+"""Each bucket ends 1% above its start, so 2,600 buckets span a microsecond to two days."""
 _PER_STEP: Final = 1 / log(STEP)
 INTERVALS_MAX: Final = 240
 
 
 class LatencyHistogram:
-    """Durations. A percentile is never too low, and at most 1% too high."""
+    """This counts durations in logarithmic buckets. A percentile is never too low, nor over 1%
+    high."""
 
     def __init__(self, parts: Iterable[LatencyHistogram] = ()) -> None:
-        """It begins with all that `parts` have."""
+        """Create a histogram that merges the histograms in `parts`, or an empty one."""
         self.count = 0
         self.longest_s = 0.0
         self._buckets = Counter[int]()
@@ -28,14 +29,14 @@ class LatencyHistogram:
             self._buckets.update(part._buckets)
 
     def add(self, seconds: float, count: int = 1) -> None:
-        """Count a duration."""
+        """Add `count` occurrences of a duration to the histogram."""
         self._buckets[ceil(log(seconds / LEAST_S) * _PER_STEP) if seconds > LEAST_S else 0] += count
         self.count += count
         if seconds > self.longest_s:
             self.longest_s = seconds
 
     def at(self, share: float) -> float:
-        """The duration that this share of all did not exceed; 0 if there are none."""
+        """Return the quantile `share` (from 0 to 1) in seconds, or 0 for an empty histogram."""
         left = ceil(round(share * self.count, 6))
         for bucket, count in sorted(self._buckets.items()):
             left -= count
@@ -45,7 +46,10 @@ class LatencyHistogram:
 
 
 class Timeline:
-    """The sum and the greatest of the values in each interval. Intervals grow with the time."""
+    """This keeps the sum and the maximum of values for each interval of time.
+
+    Whenever there would be more than `INTERVALS_MAX` intervals, their length doubles.
+    """
 
     def __init__(self) -> None:
         self.interval_s = 0.25
@@ -53,7 +57,7 @@ class Timeline:
         self.peaks: list[float] = []
 
     def add(self, at_s: float, value: float) -> None:
-        """Count a value, at a time from 0 on."""
+        """Add a value to the interval that contains `at_s`, in seconds since the start."""
         while (position := int(at_s / self.interval_s)) >= INTERVALS_MAX:
             pairs = range(0, len(self.sums), 2)
             self.sums = [sum(self.sums[first : first + 2]) for first in pairs]
@@ -67,5 +71,6 @@ class Timeline:
             self.peaks[position] = value
 
     def rates(self) -> list[float]:
-        """The sums per second, without the last interval, which is not complete."""
+        """Return each interval's sum per second, except for the last interval, which is
+        incomplete."""
         return [each / self.interval_s for each in self.sums[:-1]]

@@ -1,4 +1,4 @@
-"""The topic of a round: a new one that is deleted afterwards, or the user's, which never is."""
+"""Provide a trial's topic: either a temporary one, or the user's, which is never deleted."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ REPLICAS: Final = 3
 
 
 class BenchTopic(NamedTuple):
-    """As the cluster describes it."""
+    """This is the benchmark's topic, with the partitions and replicas that the cluster reports."""
 
     name: str
     partitions: int
@@ -32,7 +32,7 @@ class BenchTopic(NamedTuple):
 
 @contextmanager
 def topic_for(client: Client, plan: BenchPlan) -> Iterator[BenchTopic]:
-    """A topic whose leaders are known."""
+    """Yield the plan's topic, or create a temporary one that is deleted after the block."""
     if plan.topic is not None:
         yield complete(_described(client, plan.topic, is_new=False))
         return
@@ -44,6 +44,7 @@ def topic_for(client: Client, plan: BenchPlan) -> Iterator[BenchTopic]:
             try:
                 complete(topics.create(client, name, plan.partitions, replicas, plan.configs))
             except ClientError as error:
+                # If the outcome is unknown, the topic may have been created and must be deleted.
                 may_exist = error.unknown
                 if error.code is ErrorCode.TOPIC_AUTHORIZATION_FAILED:
                     advice = f"allow topics that begin with {PREFIX}, or give --topic and --write"
@@ -83,7 +84,7 @@ async def _described(client: Client, name: str, *, is_new: bool) -> BenchTopic:
 
 
 async def offsets(client: Client, topic: BenchTopic, time: int) -> dict[int, int]:
-    """The first or the next offset of each partition."""
+    """Return each partition's offset for `time`, which is EARLIEST or LATEST."""
 
     async def attempt() -> dict[int, int]:
         times = {TopicPartition(topic.name, number): time for number in range(topic.partitions)}

@@ -1,10 +1,13 @@
-"""The entry point of the container image.
+"""This package is the entry point of the container image.
 
 `settings` combines the image's defaults, a file, Kafka's variables and quorate's. A broker with a
-formatted volume starts at once. One with an empty volume waits (`waiting`), and asks the others'
-admin ports which cluster they belong to (`discovery`). `decisions` has the rules: an empty volume
-joins a cluster that has a controller, and only `quorate container bootstrap` makes a new one.
-`volume` writes the result. `applying` creates the topics of a file.
+formatted volume starts at once. One with an empty volume waits (`waiting`), and queries the others'
+admin ports for their cluster (`discovery`). `decisions` has the rules: an empty volume joins a
+cluster that has a controller, and only `quorate container bootstrap` creates a new one. `volume`
+then formats the directory.
+
+`applying` creates the topics that a file declares. `stopping` waits until the broker can stop
+safely, and `kubernetes` reads a label of the pod's node.
 """
 
 from __future__ import annotations

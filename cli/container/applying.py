@@ -1,7 +1,7 @@
-"""Applies the file of QUORATE_APPLY at each start of a container, in a process beside the broker.
+"""Apply the file that QUORATE_APPLY names at each start of a container, in a separate process.
 
-The health check learns the outcome from a temporary file. It does not compare the cluster with the
-file itself, or an operator's later change would make the container unhealthy.
+The health check reads the outcome from a temporary file. It does not compare the cluster with the
+declarations, or an operator's later change would make the container unhealthy.
 """
 
 from __future__ import annotations
@@ -46,7 +46,7 @@ def _record(here: Container, text: str) -> None:
 
 
 def unapplied(here: Container) -> list[str]:
-    """The reason why the container is not ready yet, if there is one."""
+    """Return why the declarations are not applied yet, or an empty list once they are."""
     try:
         text = _outcome(here).read_text("utf-8")
     except OSError as error:
@@ -55,13 +55,13 @@ def unapplied(here: Container) -> list[str]:
 
 
 def check(here: Container, file: Path) -> None:
-    """Refuse a file with a mistake, and forget the outcome of the last start."""
+    """Reset the outcome of the previous start, and raise if the file of declarations is invalid."""
     _record(here, f"{file} is not applied yet")
     read_declarations(file)
 
 
 def start_beside(here: Container) -> None:
-    """Start `quorate container apply`. It ends with this process, which becomes the broker."""
+    """Start `quorate container apply` in the background. It exits when the broker does."""
     own = here.settings.listeners[0]
     host = "localhost" if own.host in ("", "0.0.0.0", "::") else own.host
     environment = {BOOTSTRAP_VARIABLE: join(host, own.port)} | here.environment
@@ -72,11 +72,15 @@ def start_beside(here: Container) -> None:
     detached = ["/bin/sh", "-c", 'exec 3<&0; "$@" <&3 >&2 &', "sh", *command]
     subprocess.run(detached, stdin=theirs, env=environment, check=True)
     os.close(theirs)
+    # The broker replaces this process and inherits the pipe. The child stops when it closes.
     os.set_inheritable(ours, True)
 
 
 def apply_file(here: Container, file: Path, target: Target, wait_s: float) -> list[Difference]:
-    """Every failure is retried, since other brokers and the registry may still be starting."""
+    """Apply the declarations and return the changes, retrying every failure for up to `wait_s`.
+
+    Other brokers and the schema registry may still be starting.
+    """
     declared, deadline, told = read_declarations(file), time.monotonic() + wait_s, ""
     if (replicas := here.settings.integer(INTERNAL_FACTORS[0])) < 3:
         declared = declared.with_at_most(replicas)
@@ -101,7 +105,7 @@ def apply_file(here: Container, file: Path, target: Target, wait_s: float) -> li
 
 @contextmanager
 def _own_registry(here: Container, target: Target) -> Iterator[Target]:
-    """Schemas are in a topic, where the registries that start later find them."""
+    """Run a temporary schema registry. It writes to the topic from which later registries read."""
     command = launcher.quorate(
         *("registry", "serve", "--listen=127.0.0.1:0", "--stop-with-stdin", "--output=json"),
         f"--bootstrap={target.servers}",

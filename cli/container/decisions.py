@@ -1,9 +1,9 @@
-"""When an empty volume is formatted, and as what; pure.
+"""These pure functions decide when an empty volume is formatted, and with which identity.
 
-A waiting container draws a directory id and keeps it in memory only. Bootstrapping needs the ids of
-all voters, so all of them must be waiting; the cluster's first voters are those ids. A volume that
-is emptied later gets another id, which is no initial voter's: it cannot elect a controller, only be
-admitted by one.
+A waiting container draws a random directory id and keeps it in memory only. Bootstrapping needs the
+ids of all voters, so all of them must be waiting, and those ids become the cluster's initial
+voters. A volume that is emptied later gets another id, which is no initial voter's. So it cannot
+help to elect a controller, and can only be admitted by one.
 """
 
 from __future__ import annotations
@@ -20,24 +20,26 @@ PAGE: Final = "docs/operate/containers.md"
 
 
 class Seat(NamedTuple):
-    """A first voter as the settings describe it, and its response."""
+    """This is an initial voter as the settings describe it, with its admin port's response, if
+    any."""
 
     node: int | None
-    """None: whichever broker is at this address."""
+    """This is the voter's broker id. None accepts whichever broker is at the address."""
     host: str
     port: int
-    """Of its peer listener."""
+    """This is the port of the voter's peer listener."""
     response: BrokerMembership | None = None
 
 
 class StartLater(NamedTuple):
-    """Not now, but perhaps later."""
+    """This decision means that the volume cannot be formatted yet, and the caller should retry."""
 
     reason: str
 
 
 class StartRefusal(NamedTuple):
-    """Not until the operator has changed something."""
+    """This decision means that the volume cannot be formatted until the operator changes
+    something."""
 
     reason: str
 
@@ -45,7 +47,10 @@ class StartRefusal(NamedTuple):
 def join(
     me: BrokerMembership, responses: Iterable[BrokerMembership], cluster_id: str
 ) -> Properties | StartLater:
-    """What the waiting container `me` does. `cluster_id`: the expected one, or empty."""
+    """Return the properties with which the waiting container `me` joins a cluster, or why it waits.
+
+    `cluster_id` is the expected id of the cluster, or empty if any will do.
+    """
     members = [each for each in responses if each.cluster_id]
     ids = sorted({str(each.cluster_id) for each in members} | {cluster_id} - {""})
     if len(ids) > 1:
@@ -57,6 +62,9 @@ def join(
     for each in members:
         initial_voters = parse_voters(",".join(each.founders)) if each.founders else ()
         is_initial_voter = any(voter[:2] == (me.node_id, directory) for voter in initial_voters)
+        # An empty volume normally needs a controller to admit it. The exception is an initial voter
+        # of a cluster that was just bootstrapped, whose vote the first election may need. Its
+        # directory id exists only in this process, so it cannot have lost a vote or any data.
         if each.controller is not None or (is_initial_voter and not each.recovery):
             return Properties(ids[0], me.node_id, directory, initial_voters, each.recovery)
     if members:
@@ -75,9 +83,10 @@ def join(
 def bootstrap(
     node: int, seats: Sequence[Seat], others: Iterable[BrokerMembership], cluster_id: str
 ) -> Properties | StartLater | StartRefusal:
-    """The directory of the voter `node` in a new cluster. `others`: all further responses.
+    """Return the properties for voter `node` in a new cluster, or why none can be created now.
 
-    The result is the same whenever the same containers wait, so two attempts agree.
+    `others` are the responses of containers that are not voters. The result is the same whenever
+    the same containers are waiting, so two concurrent attempts agree.
     """
     responses = [*[seat.response for seat in seats if seat.response], *others]
     if members := [each for each in responses if each.cluster_id]:

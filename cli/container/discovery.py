@@ -1,4 +1,5 @@
-"""Asks the admin ports of the cluster's containers, which all have the same number."""
+"""Find a container's cluster by querying the other containers, which all use the same admin
+port."""
 
 from __future__ import annotations
 
@@ -21,28 +22,30 @@ from partitions.tools.errors import Invalid
 from raftlog.addresses import split
 
 RESPONSE_S: Final = 30.0
-"""Includes the look-up of the name."""
+"""A container must respond within this time, which includes the DNS lookup."""
 PAUSE_S: Final = 1.0
-"""The containers are asked again after this time."""
+"""The containers are polled again after this time."""
 
 
 class Responses(NamedTuple):
-    """What the containers have answered."""
+    """These are the containers' responses: `seats` for the initial voters, `others` for the
+    rest."""
 
     seats: list[Seat]
     others: list[BrokerMembership]
 
     @property
     def all(self) -> list[BrokerMembership]:
-        """Those of voters and of others."""
+        """Return the responses of the voters and of all other containers in one list."""
         return [*[seat.response for seat in self.seats if seat.response], *self.others]
 
 
 class Discovery:
-    """Knows whom to ask."""
+    """This polls the admin ports of the containers that the settings name."""
 
     def __init__(self, container: Container) -> None:
-        """Raises Failed and Misconfigured."""
+        """Derive the addresses to poll from the container's settings. Raises Failed or
+        Misconfigured."""
         settings, self._node = container.settings, container.node
         if settings.admin_listener is None or not settings.admin_listener.port:
             raise Invalid("admin.listener needs a port: containers find their cluster over it")
@@ -51,18 +54,21 @@ class Discovery:
         bootstrap = [Seat(None, *split(each)) for each in settings.bootstrap]
         own = Seat(self._node, *settings.peer_advertised_listener[1:])
         self.seats = [Seat(*voter[:3]) for voter in settings.voters] or bootstrap or [own]
-        """Without voters in the settings, those at the bootstrap addresses, or this one alone."""
+        """These are the configured voters, or else the bootstrap addresses, or else this broker
+        alone."""
         self._hosts = {*container.hosts, *[each.host for each in bootstrap]}
         self._hosts -= {seat.host for seat in self.seats}
 
     async def own(self, path: str, accept: str = http.JSON) -> bytes:
-        """A page of this container; empty if there is no response."""
+        """GET a path from this container's own admin port. Return no bytes if it does not
+        respond."""
         loopback = "::1" if ":" in self.admin.host else "127.0.0.1"
         host = loopback if self.admin.wildcard else self.admin.host
         return await get(self.admin._replace(host=host), path, accept, RESPONSE_S, self._tls)
 
     async def take(self, *, until_controller: bool = False) -> Responses:
-        """Ask all at once. `until_controller`: one that has a controller is enough."""
+        """Poll all containers at once. `until_controller` stops at the first that knows a
+        controller."""
         found = Responses(list(self.seats), [])
 
         def note(response: BrokerMembership | None) -> None:

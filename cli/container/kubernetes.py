@@ -18,11 +18,14 @@ from raftlog.addresses import join
 
 RESPONSE_S: Final = 30.0
 _LABEL_VALUE: Final = re.compile(r"[A-Za-z0-9._-]{1,63}")
-"""Kubernetes allows no others, so a value needs no escaping in a file of settings."""
+"""Kubernetes allows only such label values, so a value needs no escaping in a settings file."""
 
 
 def node_label(node: str, label: str, account: Path, environment: Mapping[str, str]) -> str:
-    """`account` has the files `token` and `ca.crt`. Raises Failed."""
+    """Return the value of a label of a Kubernetes node, or raise Failed.
+
+    `account` is the service account's directory, with the files `token` and `ca.crt`.
+    """
     response = _get(f"/api/v1/nodes/{quote(node, safe='')}", account, environment)
     if response.status in (401, 403):
         raise Denied(f"the pod's service account may not get node {node}", "bind it to a role")

@@ -1,5 +1,8 @@
-"""A container's settings: the image's defaults, a file, `KAFKA_*` and `QUORATE_*` variables, in
-rising precedence."""
+"""Combine a container's settings from all their sources.
+
+In rising precedence, these are the image's defaults, a file, and the `KAFKA_*` and `QUORATE_*`
+variables.
+"""
 
 from __future__ import annotations
 
@@ -41,52 +44,54 @@ KAFKAS_VOLUMES: Final = {
     "/bitnami/kafka": "/bitnami/kafka/data",
     "/bitnami": "/bitnami/kafka/data",
 }
-"""Where the volumes of Kafka's images are mounted, and the data directory in each."""
+"""This maps the mount points that Kafka's images use to the data directory in each."""
 KAFKAS_FILES: Final = (
     "/mnt/shared/config/server.properties",
     "/bitnami/kafka/config/server.properties",
 )
-"""Where these images look for a mounted file."""
+"""Kafka's images look for a mounted settings file at these paths."""
 PEER_PORT: Final = 9192
 INTERNAL_FACTORS: Final = (
     "offsets.topic.replication.factor",
     "transaction.state.log.replication.factor",
     "share.coordinator.state.topic.replication.factor",
 )
-"""Groups and transactions do not work while there are fewer brokers than these say: 3."""
+"""These settings default to 3, so groups and transactions need three brokers unless they are
+set."""
 
 
 class Container(NamedTuple):
-    """All that the entry point is told."""
+    """This is a container's whole configuration: the broker's settings and the entry point's
+    own."""
 
     settings: BrokerSettings
     config: Path | None
     environment: dict[str, str]
-    """From these two, `quorate broker start` gets the same settings."""
+    """Given `config` and this environment, `quorate broker start` arrives at the same settings."""
     warnings: list[str]
     cluster_id: str
-    """Empty if any will do."""
+    """This is the id of the cluster that the broker must belong to, or empty if any will do."""
     users: Mapping[str, str]
-    """Passwords by user, for a new cluster."""
+    """This maps the first users of a new cluster to their passwords."""
     hosts: tuple[str, ...]
-    """Names with the addresses of further brokers."""
+    """These DNS names resolve to further brokers, which are polled to find the cluster."""
     bootstraps_if_empty: bool
     declarations: Path | None = None
-    """The file to apply at each start."""
+    """This file of declarations (QUORATE_APPLY) is applied at each start."""
 
     @property
     def data(self) -> Path:
-        """The data directory."""
+        """Return the broker's data directory, `log.dirs`."""
         return Path(self.settings.text("log.dirs"))
 
     @property
     def node(self) -> int:
-        """The broker's id."""
+        """Return the broker's `node.id`."""
         return self.settings.integer("node.id")
 
 
 def read_container(config: Path | None, environment: Mapping[str, str]) -> Container:
-    """Raises Failed if the settings cannot be used."""
+    """Read a container's configuration from its file and environment. Raises Failed if invalid."""
     host = socket.getfqdn()
     own = {
         setting_name(variable.removeprefix(ENVIRONMENT_PREFIX)): text
@@ -141,7 +146,7 @@ def _canonical(name: str) -> str:
 
 
 def _in_file(config: Path | None) -> tuple[dict[str, str], dict[str, str]]:
-    """The settings of a file of quorate's, and those of one of Kafka's."""
+    """Return a file's settings as (quorate's, Kafka's). Its format decides which one is empty."""
     config = config or next((path for path in map(Path, KAFKAS_FILES) if path.exists()), None)
     if config is None:
         return {}, {}
@@ -177,7 +182,7 @@ def _defaults(given: Mapping[str, str], host: str) -> dict[str, str]:
 
 
 def _internal_factors(given: Mapping[str, str]) -> dict[str, str]:
-    """Those that are not given, in a cluster with fewer than three voters."""
+    """Return lower defaults for the internal topics' replication factors, below three voters."""
     voters = (given.get(VOTERS) or given.get(BOOTSTRAP, "")).count(",") + 1
     factor = given.get(INTERNAL_FACTORS[0], str(voters)).strip()  # it tells of further brokers
     if voters >= 3 or factor not in ("1", "2"):

@@ -1,4 +1,4 @@
-"""Waits until the cluster can do without this container's brokers, and reserves their stop."""
+"""Wait until the cluster can do without this container's brokers, and reserve their stop."""
 
 from __future__ import annotations
 
@@ -15,24 +15,29 @@ from partitions.replicas.redundancy import RiskCause
 from raftlog.disk.tickets import ticket_in
 
 PATH: Final = f"{stopping.PATH}?{stopping.IGNORE}"
-"""Waiting does not help partitions that have too few replicas to spare one."""
+"""The check ignores partitions with too few replicas to spare one, since waiting cannot help
+them."""
 SILENCES_MAX: Final = 3
 ALIVE_S: Final = 3.0
-"""A broker that runs answers `/livez` in this time. Its verdict may take much longer."""
+"""A running broker responds to `/livez` within this time. `/can-stop` may take much longer."""
 Ask = Callable[[str], Awaitable[bytes]]
 
 
 class Verdict(msgspec.Struct):
-    """The part of the route's answer that matters here."""
+    """This is the part of the `/can-stop` response that tells whether the broker may stop now."""
 
     can_stop: bool
     risks: list[dict[str, Any]] = []
 
 
 async def wait_until_spared(ask: Ask, wait_s: float, directories: Sequence[Path]) -> Verdict:
-    """The last verdict. A broker that gives none several times in a row has not joined, or hangs:
-    nothing rests on it, and it must not delay its own restart. The stop is reserved if the data
-    directories of the workers are given."""
+    """Poll `/can-stop` until the broker may stop or `wait_s` has passed, and return the last
+    verdict.
+
+    A broker that gives no verdict several times in a row has not joined, or hangs. Nothing depends
+    on it and it must not delay its own restart, so it may stop. If the workers' data `directories`
+    are given, the stop is also reserved.
+    """
     deadline, silences = trio.current_time() + wait_s, 0
     while True:
         try:

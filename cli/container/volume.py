@@ -1,4 +1,4 @@
-"""The data directory of a container: whether it is empty, and formatting it."""
+"""Check whether a container's data directory is empty, and format it."""
 
 from __future__ import annotations
 
@@ -20,11 +20,12 @@ from raftlog.disk.fs import OsFileSystem
 from raftlog.disk.properties import FILE_NAME, Properties, read_properties, verify_properties
 
 _OF_A_BROKER: Final = ("wal", "peers")
-"""What every directory has on which a broker has run."""
+"""Every data directory on which a broker has run has these entries."""
 
 
 def formatted(container: Container) -> Properties | None:
-    """The directory's properties; None if it is empty. Raises Misconfigured and Failed."""
+    """Return the data directory's properties, or None if it is empty. Raises Misconfigured or
+    Failed."""
     data = container.data
     try:
         data.mkdir(parents=True, exist_ok=True)
@@ -35,6 +36,7 @@ def formatted(container: Container) -> Properties | None:
             f"log.dirs {data}: {error.strerror}. Mount a volume there that user {os.getuid()} may "
             f"write to; the image's own is {DATA}"
         ) from error
+    # A used directory without its properties file is damaged, not empty, and is never formatted.
     used = any((data / name).exists() for name in _OF_A_BROKER)
     if not used and not (data / FILE_NAME).exists():
         return None
@@ -51,13 +53,16 @@ def formatted(container: Container) -> Properties | None:
 
 
 def users(container: Container) -> tuple[ScramCredentialSet, ...]:
-    """The first users of a new cluster. Raises Failed."""
+    """Return the SCRAM credentials of a new cluster's first users. Raises Failed if one is
+    invalid."""
     texts = [f'SCRAM-SHA-{bits}=[name="{name}"]' for name in container.users for bits in (256, 512)]
     return first_users(texts, "new", container.users.__getitem__)
 
 
 def format_once(container: Container, wanted: Properties) -> Properties:
-    """Format the directory, unless another process has just done that. Returns what it has."""
+    """Format the data directory unless another process just has, and return its actual
+    properties."""
+    # The waiting container and `quorate container bootstrap` may both get here, hence the lock.
     with _locked(container.data):
         if formatted(container) is None:
             first = users(container) if wanted.replica in wanted.founders else ()
@@ -66,7 +71,7 @@ def format_once(container: Container, wanted: Properties) -> Properties:
 
 
 def format_workers(container: Container, first: Properties) -> None:
-    """Give each further worker that has no directory a new one, with which it joins."""
+    """Format a directory for each additional worker that has none, so that it joins the cluster."""
     for number in range(1, container.settings.integer("broker.workers")):
         data = Path(workers.directory(str(container.data), number))
         if not any((data / name).exists() for name in (FILE_NAME, *_OF_A_BROKER)):

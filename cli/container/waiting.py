@@ -1,4 +1,4 @@
-"""Containers with empty volumes wait for a cluster, and `found` makes a new one of them."""
+"""A container with an empty volume waits for a cluster, and `bootstrap` creates a new cluster."""
 
 from __future__ import annotations
 
@@ -29,14 +29,16 @@ from raftlog.logs import get_logger
 log = get_logger()
 
 REPEAT_S: Final = 60.0
-"""The reason is logged when it changes, and again after this time."""
+"""The reason for waiting is logged when it changes, and again after this time."""
 
 
 class WaitingContainer:
-    """Serves the admin port in place of the broker: alive, and not ready."""
+    """While the volume is empty, this serves the admin port in the broker's place: live, not
+    ready."""
 
     def __init__(self, container: Container) -> None:
-        """Raises what would keep the broker from starting later: Misconfigured, Failed."""
+        """Validate the settings now, and raise Misconfigured or Failed if the broker could not
+        start."""
         self._container = container
         self._discovery = Discovery(container)
         self._tls = BrokerTls(container.settings).admin
@@ -51,7 +53,8 @@ class WaitingContainer:
             )
 
     async def run(self) -> Properties | None:
-        """The directory's properties once it is formatted; None after SIGTERM or SIGINT."""
+        """Wait until the volume is formatted and return its properties, or None on SIGTERM or
+        SIGINT."""
         reactor, result, failures = TrioReactor(), None, list[Exception]()
 
         async def stop_at_signal() -> None:
@@ -107,10 +110,10 @@ class WaitingContainer:
 
 
 async def bootstrap(container: Container, wait_s: float, note: Callable[[str], None]) -> Properties:
-    """Bootstrap a cluster, and wait for its controller. Raises Failed and Misconfigured.
+    """Bootstrap a cluster, and wait for its controller. Raises Failed or Misconfigured.
 
-    This formats the directory here. Its broker then starts, and the other voters find their ids
-    among its initial voters.
+    Only this container's directory is formatted here. Its broker then starts, and the other voters
+    format theirs when they find their own ids among its initial voters.
     """
     discovery, deadline = Discovery(container), trio.current_time() + wait_s
     said = ""

@@ -1,15 +1,16 @@
-"""The diagnostics archive of `quorate debug bundle`, for problem reports.
+"""`quorate debug bundle` collects diagnostics into an archive for problem reports.
 
-It has the state of the cluster as its brokers see it (`brokers`, `groups`), their metrics
+The archive has the state of the cluster as its brokers see it (`brokers`, `groups`), their metrics
 (`metrics`), and files on this machine's disks (`locations` finds them, `local` reads them).
-`contents` holds the archive's members and limits, `manifest` lists what is included and what is
+`contents` holds the archive's members and limits, and `manifest` lists what is included and what is
 missing. `collector` collects the most useful parts first, so that a full archive lacks only the
 ends of logs.
 
 Rules:
 
 - Keys, values and headers of records are never included, nor the metadata that clients attach to
-  offsets. Files in a data directory are listed, not copied, except for `meta.properties`.
+  offsets. Files in a data directory are listed, not copied, except for `meta.properties` and the
+  list of known peers.
 - Values of settings whose name suggests a secret are redacted (`redaction`). A settings file is
   never copied: the bundle has its parsed settings.
 - Everything is limited: each member, the archive, the time for each broker including name lookups,

@@ -1,4 +1,4 @@
-"""The cluster's state from each broker, over the Kafka protocol."""
+"""Collect each broker's view of the cluster for the debug bundle, over the Kafka protocol."""
 
 from __future__ import annotations
 
@@ -18,21 +18,21 @@ from raftlog.addresses import Address, join
 
 TOPICS_PER_REQUEST = 100
 TOPICS_MAX = 2_000
-"""Maximum number of topics whose settings are requested."""
+"""Settings are requested for at most this many topics."""
 
 
 class Answers(NamedTuple):
-    """The answers of one broker, by their names in the archive."""
+    """This holds the documents collected from one broker, by their file names in the archive."""
 
     name: str
-    """The broker's directory in the archive."""
+    """This names the broker's directory in the archive."""
     documents: dict[str, Any]
     missing: dict[str, str]
-    """Reasons of missing answers, by the same names."""
+    """This maps the file name of each document that could not be collected to the reason."""
 
 
 class QueriedBroker(NamedTuple):
-    """A broker to query. The node id is None for an address that no broker advertises."""
+    """This is a broker to query. Its node id is None for an address that no broker advertises."""
 
     address: Address
     node: int | None
@@ -40,7 +40,7 @@ class QueriedBroker(NamedTuple):
 
     @property
     def name(self) -> str:
-        """The broker's name in the archive."""
+        """Return the name of the broker's directory in the archive."""
         return f"broker-{self.node}" if self.node is not None else f"at-{self.address}"
 
 
@@ -83,7 +83,7 @@ async def ask(client: Client, asked: QueriedBroker, until_s: float = math.inf) -
 
 
 def topic_rows(view: BrokerView) -> list[dict[str, Any]]:
-    """A row per partition, as this broker sees it."""
+    """Return a row for each partition with its leader and replicas, as one broker sees them."""
     return [
         {
             "topic": topic.name,
@@ -101,7 +101,8 @@ def topic_rows(view: BrokerView) -> list[dict[str, Any]]:
 
 
 async def _cluster(asked: QueriedBroker, client: Client, address: Address) -> dict[str, Any]:
-    """Every registered broker, fenced ones too, and the controller as this broker sees it."""
+    """Return all registered brokers, even fenced ones, and the controller as this broker sees
+    it."""
     answer = await describe(client, address)
     return {
         "cluster_id": answer.cluster_id,
@@ -120,7 +121,7 @@ async def _cluster(asked: QueriedBroker, client: Client, address: Address) -> di
 
 
 async def _settings(asked: QueriedBroker, client: Client, address: Address) -> list[SettingValue]:
-    """The broker's settings that are not defaults."""
+    """Return the broker's settings that are not defaults, with secrets redacted."""
     if asked.node is None:
         raise ClientError("it does not say which broker it is", FailureStage.NO_RESPONSE)
     found = await given(client, BROKER, [str(asked.node)], address)
@@ -130,7 +131,7 @@ async def _settings(asked: QueriedBroker, client: Client, address: Address) -> l
 async def _topic_settings(
     asked: QueriedBroker, client: Client, address: Address
 ) -> dict[str, list[SettingValue]]:
-    """Settings that are not defaults, by topic; topics without any are left out."""
+    """Return the non-default settings of each topic that has any, with secrets redacted."""
     names = sorted(topic.name or "" for topic in asked.view.topics)[:TOPICS_MAX]
     found: dict[str, list[SettingValue]] = {}
     deadline_s = client.network.now_s() + client.timeout_s

@@ -24,14 +24,15 @@ from raftlog.addresses import Address
 Found = dict[Address, BrokerView | ClientError]
 
 BROKERS_MAX = 128
-"""Maximum brokers to query, beside the given ones: answers may name any number of others."""
+"""At most this many brokers are queried beside the given ones, since responses may name any
+number."""
 ALL_BROKERS_TIMES = 6
-"""Time limit for all brokers together, as a multiple of --timeout."""
+"""All brokers together get this multiple of `--timeout`."""
 
 
 @dataclass(frozen=True, slots=True)
 class BundleRequest:
-    """The command's options: what to collect."""
+    """These are the options of `quorate debug bundle` that select what to collect."""
 
     target: Target
     admin: tuple[Address, ...] = ()
@@ -40,7 +41,7 @@ class BundleRequest:
     logs: tuple[Path, ...] = ()
 
     def row(self) -> dict[str, Any]:
-        """The options as they appear in the manifest."""
+        """Return the options as they appear in the bundle's manifest."""
         return {
             "bootstrap": [str(each) for each in self.target.bootstrap],
             "timeout_s": self.target.timeout_s,
@@ -52,7 +53,7 @@ class BundleRequest:
 
 
 def collect(contents: BundleContents, request: BundleRequest) -> Found:
-    """Fill `contents`; returns the brokers' answers over the Kafka protocol, by address."""
+    """Collect the bundle into `contents`, and return each broker's view or error by address."""
     here = locations.find(request.directories, request.configs, request.target.bootstrap)
     note(f"quorate: querying {request.target.servers}, and every broker that they know")
     with connecting.connected(request.target) as client:
@@ -104,7 +105,7 @@ async def _brokers(client: Client, contents: BundleContents, here: list[LocalBro
 
 
 def asked_only(found: Found) -> tuple[Found, set[Address]]:
-    """The views without brokers that were not queried, and the addresses of those."""
+    """Remove the brokers that were not queried from all views, and also return their addresses."""
     views = [view for view in found.values() if isinstance(view, BrokerView)]
     named = {address for view in views for address in view.brokers.values()}
     cut = {
@@ -123,8 +124,9 @@ async def _fenced(
     found: Found,
     until_s: float,
 ) -> tuple[Found, set[Address]]:
-    """Registered brokers that no Metadata response lists: they may answer all the same. The second
-    set are those that were not queried.
+    """Query the registered brokers that no Metadata response lists, since fenced ones may respond.
+
+    Return their views, and the addresses that the limits left unqueried.
     """
     for address in reachable:
         limit_s = min(step_s(ASK_S, client.timeout_s), until_s - client.network.now_s())

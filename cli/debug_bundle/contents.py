@@ -1,4 +1,4 @@
-"""The archive's members: their names, size limits and format."""
+"""Hold the files of a debug bundle within their size limits, and write them as an archive."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 ITEM_BYTES_MAX = 8 << 20
-"""Size limit of one member. Longer ones are truncated, with a note in the manifest."""
+"""A file in the archive is truncated to this size. The manifest records its original size."""
 MEMBERS_MAX = 5_000
 MISSING_MAX = 1_000
 PART_CHARACTERS_MAX = 100
@@ -23,23 +23,23 @@ _UNSAFE = re.compile(r"[^A-Za-z0-9._-]")
 
 
 class BundleFile(NamedTuple):
-    """One file of the archive."""
+    """This is one file of the debug bundle's archive, held in memory."""
 
     name: str
     data: bytes
     of_bytes: int
-    """The original size, before truncation."""
+    """This is the file's original size in bytes, before truncation."""
 
     def row(self) -> dict[str, Any]:
-        """The member's entry in the manifest."""
+        """Return the file's entry in the manifest."""
         return {"name": self.name, "bytes": len(self.data), "of_bytes": self.of_bytes}
 
 
 class BundleContents:
-    """The content of an archive, in memory, and the list of missing parts."""
+    """This collects a debug bundle's files in memory, with a list of what is missing and why."""
 
     def __init__(self, limit_bytes: int) -> None:
-        """`limit_bytes`: the size of all members together, before compression."""
+        """`limit_bytes` bounds the size of all files together, before compression."""
         self.members: list[BundleFile] = []
         self.missing: list[dict[str, str]] = []
         self._left = limit_bytes
@@ -75,7 +75,8 @@ class BundleContents:
 
 
 def text_of(document: Any) -> str:
-    """JSON, with line breaks between the rows of a list, and between the parts of a document."""
+    """Serialize a document as JSON, with one line for each top-level key and for each row of a
+    list."""
     if isinstance(document, list) and document:
         return "[\n" + ",\n".join(map(_dumps, document)) + "\n]"
     if isinstance(document, dict) and document:
@@ -94,16 +95,16 @@ def _dumps(value: Any) -> str:
 
 
 def safe_name(name: str) -> str:
-    """A relative path that cannot leave the directory where the archive is unpacked."""
+    """Sanitize a name into a relative path that cannot escape the directory it is unpacked in."""
     parts = (_UNSAFE.sub("_", part).lstrip(".") for part in name.split("/"))
     return "/".join(part[:PART_CHARACTERS_MAX] for part in parts if part) or "_"
 
 
 def write(path: Path, root: str, members: Iterable[BundleFile], made_s: int) -> int:
-    """Write the archive; returns its length in bytes. An existing file is a FileExistsError.
+    """Write a tar.gz archive and return its size. Raises FileExistsError instead of overwriting.
 
-    `root` is the directory of all members, `made_s` their time (seconds since 1970). After an
-    OSError the incomplete file is removed.
+    `root` is the directory of all members, and `made_s` their time in seconds since 1970. After an
+    error the incomplete file is removed.
     """
     file = os.fdopen(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, MODE), "wb")
     try:

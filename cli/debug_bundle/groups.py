@@ -1,4 +1,4 @@
-"""Consumer groups, as in `quorate group describe`, as many as fit in the time limit."""
+"""Describe consumer groups as `quorate group describe` does, as many as the time limit allows."""
 
 from __future__ import annotations
 
@@ -12,13 +12,13 @@ from partitions.tools.errors import Failed
 
 GROUPS_MAX = 500
 NAME = "cluster/groups.json"
-"""Name in the archive."""
+"""The groups are stored under this name in the archive."""
 
 
 async def collect(
     client: Client, miss: Callable[[str, str], None], limit_s: float
 ) -> list[dict[str, Any]]:
-    """A document per group; `miss(what, why)` is called for missing parts.
+    """Return a document for each group, and call `miss(what, why)` for whatever is missing.
 
     Groups that are not described within `limit_s` have only their name and state.
     """

@@ -1,4 +1,4 @@
-"""One broker's files on this machine: settings, identity, file list, damage, ends of logs."""
+"""Add a local broker's settings, identity, file list, damage and log tails to the bundle."""
 
 from __future__ import annotations
 
@@ -24,19 +24,19 @@ from raftlog.disk.properties import FILE_NAME, LOCK_NAME
 from raftlog.system import lock_holder
 
 LOG_BYTES_MAX = 1 << 20
-"""Bytes to include from the end of each log."""
+"""The bundle includes this many bytes from the end of each log."""
 FILES_MAX = 20_000
-"""Maximum files in the listing of one directory."""
+"""The listing of one data directory has at most this many files."""
 DAMAGE_S = 10.0
-"""Time limit of the check of one directory for damage."""
+"""Checking one data directory for damage stops after this time."""
 DAMAGE_LINES_MAX = 1_000
 IDENTITY = (FILE_NAME, ACQUAINTANCES)
-"""Files with the directory's identity and known peers: text without secrets."""
+"""These files have the directory's identity and known peers. They are copied, having no secrets."""
 IDENTITY_BYTES_MAX = 1 << 20
 
 
 def describe(contents: BundleContents, broker: LocalBroker) -> None:
-    """Add everything of one broker except its log."""
+    """Add a local broker's settings and a description of its data directory to the bundle."""
     below = f"local/{broker.name}"
     if broker.config is not None:
         try:
@@ -70,7 +70,7 @@ def _directory(contents: BundleContents, below: str, data: Path) -> None:
 
 
 def listing(data: Path, most: int = FILES_MAX) -> dict[str, Any]:
-    """Every file below, with its length in bytes and when it changed; links are not followed."""
+    """List the files below a directory with their sizes and times, without following links."""
     rows: list[dict[str, Any]] = []
     cut = False
     for row in _files(data):
@@ -99,8 +99,10 @@ def _files(data: Path) -> Iterator[dict[str, Any]]:
 
 
 def damage(data: Path, limit_s: float = DAMAGE_S) -> dict[str, Any]:
-    """Damage that `quorate log dump --damage` finds within `limit_s`; none while a broker is
-    running."""
+    """Return the damage that `quorate log dump --damage` finds within `limit_s`.
+
+    A directory on which a broker is running is not checked.
+    """
     found: dict[str, Any] = {"looked_through": "nothing", "damaged": []}
     holder = lock_holder(data / LOCK_NAME)
     if holder is not None:
@@ -133,7 +135,7 @@ def add_log(contents: BundleContents, below: str, log: Path) -> None:
 
 
 def tail(log: Path, most: int = LOG_BYTES_MAX) -> tuple[bytes, int]:
-    """(whole lines at the end of a log, secrets hidden; the file's length in bytes).
+    """Return the last whole lines of a log with secrets redacted, and the file's size in bytes.
 
     Raises ValueError for files that are not logs: those in a broker's data directory, and those
     with zero bytes in them. Segments of partitions are named `.log` too, and contain records.

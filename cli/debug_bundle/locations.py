@@ -18,15 +18,15 @@ from raftlog.addresses import Address
 from raftlog.disk.properties import FILE_NAME
 
 BESIDE = ("broker.toml", "broker.log")
-"""File names of `quorate dev`, beside a data directory."""
+"""`quorate dev` keeps a broker's settings and log under these names, beside its data directory."""
 
 
 @dataclass(frozen=True, slots=True)
 class LocalBroker:
-    """The files and the admin port of one broker; None: not known."""
+    """These are the paths and addresses of one broker on this machine. None means unknown."""
 
     name: str
-    """Directory in the archive."""
+    """This names the broker's directory in the archive."""
     data: Path | None = None
     config: Path | None = None
     log: Path | None = None
@@ -37,7 +37,7 @@ class LocalBroker:
 def find(
     directories: Iterable[Path], configs: Iterable[Path], bootstrap: Iterable[Address]
 ) -> list[LocalBroker]:
-    """The files that are given, and those of a `quorate dev` that runs on one of the addresses."""
+    """Return the brokers of the given paths, and of any `quorate dev` on a bootstrap address."""
     found = [broker for directory in directories for broker in of_directory(directory)]
     for config in configs:
         _merge(found, of_config(config))
@@ -51,7 +51,7 @@ def find(
 
 
 def of_directory(directory: Path) -> list[LocalBroker]:
-    """The broker of a data directory, or all brokers of a `quorate dev` directory."""
+    """Return the broker of a data directory, or all brokers of a `quorate dev` directory."""
     plan_file = directory / plans.PLAN_FILE
     if plan_file.is_file() and not (directory / FILE_NAME).exists():
         try:
@@ -71,7 +71,8 @@ def of_directory(directory: Path) -> list[LocalBroker]:
 
 
 def of_config(config: Path) -> LocalBroker:
-    """The broker of a settings file, which has the data directory and the admin port."""
+    """Locate a broker's data directory and admin port from its settings file, if that is
+    readable."""
     broker = LocalBroker(config.stem, config=config)
     try:
         table = settings_files.parse_settings(read_settings(config), str(config)).values
@@ -86,7 +87,7 @@ def of_config(config: Path) -> LocalBroker:
 
 
 def read_settings(config: Path) -> str:
-    """A settings file's text; OSError, or ValueError when it is not text or too long."""
+    """Return a settings file's text. Raises OSError, or ValueError if it is binary or too long."""
     file = ReadOnlyFile(config)  # does not wait for a pipe
     try:
         data = io.BytesIO(file.pread(files.SETTINGS.bytes_max + 1, 0))

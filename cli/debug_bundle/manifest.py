@@ -1,4 +1,5 @@
-"""The archive's manifest: versions, the machine, included and missing parts."""
+"""Build the bundle's manifest, which lists versions, the machine, and included and missing
+files."""
 
 from __future__ import annotations
 
@@ -20,7 +21,7 @@ LIBRARIES = ("trio", "cbor2", "click", "confluent-kafka", "crc32c", "cramjam", "
 def build(
     contents: BundleContents, cluster: str | None, asked: Mapping[str, Any], made: datetime
 ) -> dict[str, Any]:
-    """Build the document. `cluster` is the cluster's id, `asked` the command's options."""
+    """Build the manifest. `cluster` is the cluster's id, and `asked` has the command's options."""
     return {
         "format": FORMAT,
         "made_at": made.isoformat(timespec="seconds"),
@@ -36,14 +37,14 @@ def build(
 
 
 def member(document: Mapping[str, Any]) -> BundleFile:
-    """The manifest as a file of the archive; limits do not apply to it."""
+    """Return the manifest as a file of the archive, exempt from the limit on the total size."""
     whole = BundleContents(1 << 40)
     whole.add_json(NAME, document)
     return whole.members[0]
 
 
 def version_of(name: str) -> str | None:
-    """The version of an installed distribution; None if it is not installed."""
+    """Return the version of an installed Python distribution, or None if it is not installed."""
     try:
         return metadata.version(name)
     except metadata.PackageNotFoundError:
@@ -51,7 +52,8 @@ def version_of(name: str) -> str | None:
 
 
 def machine() -> dict[str, Any]:
-    """The operating system, kernel and processors, without the names of the host and of users."""
+    """Describe the operating system, kernel and processors, without names of the host or of
+    users."""
     return {
         "system": platform.system(),
         "kernel": platform.release(),

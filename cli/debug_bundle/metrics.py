@@ -1,4 +1,4 @@
-"""Pages of a broker's admin port, read with limits on time and memory."""
+"""Read the health and metrics pages of brokers' admin ports, with limits on time and memory."""
 
 from __future__ import annotations
 
@@ -19,7 +19,10 @@ ASKED_AT_ONCE_MAX = 16
 
 
 class Page(NamedTuple):
-    """One page: the status line, an empty line and the body, secrets hidden; or why it is not."""
+    """This is one page of an admin port. `why` is the reason if it could not be read.
+
+    `text` has the HTTP status line, an empty line and the body, with secrets redacted.
+    """
 
     address: Address
     path: str
@@ -30,7 +33,7 @@ class Page(NamedTuple):
 def scrape(
     addresses: Iterable[Address], limit_s: float, tls: ssl.SSLContext | None
 ) -> Iterator[Page]:
-    """Every page of every address, in order. All pages of one address take at most `limit_s`."""
+    """Yield all `PATHS` of each address in order. Reading one address takes at most `limit_s`."""
     with ThreadPoolExecutor(ASKED_AT_ONCE_MAX) as pool:
         for pages in list(pool.map(lambda each: _pages(each, limit_s, tls), addresses)):
             yield from pages

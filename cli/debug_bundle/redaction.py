@@ -16,9 +16,10 @@ _WORDS = "pass|pwd|secret|token|credential|jaas"
 """`pass` matches password, passwd and passphrase, and also some harmless names."""
 _SECRET = re.compile(rf"{_WORDS}|key", re.IGNORECASE)
 _USER = re.compile(r"://[^\s\"']{1,200}@")
-"""Greedy up to the last `@`: a password may contain slashes, commas and further `@`."""
+"""This matches a URL's credentials up to the last `@`, as a password may contain `/`, `,` or
+`@`."""
 _QUERY = re.compile(r"(://[^\s\"'?]{1,300}\?)[^\s\"']+")
-"""The parameters of a URL may be a signature."""
+"""A URL's query is redacted because it may contain a signature."""
 _PEM = re.compile(r"(-----BEGIN [A-Z ]{0,40}PRIVATE KEY-----)[^-]*")
 _SPOKEN = re.compile(
     rf"((?:{_WORDS}|authorization)[\w.\-]{{0,64}}\\{{0,4}}[\"']?"
@@ -27,19 +28,21 @@ _SPOKEN = re.compile(
     r"|b?\"(?:[^\"\\\n]|\\.)*\"?|b?'(?:[^'\\\n]|\\.)*'?|\S+)",
     re.IGNORECASE,
 )
-"""For logs, where `key` alone is too common a word. An unquoted value ends at the next space: a
-comma or a bracket may belong to the secret."""
+"""This matches `name=secret` in logs, where `key` alone is too common a word to count.
+
+An unquoted value ends at the next space, since a comma or a bracket may belong to the secret.
+"""
 _NAME = re.compile(r"[a-z]+(\.[\w-]+)+")
 _LINE = re.compile(r"\s*[\"']?([\w.\-]{1,100})[\"']?\s*=\s*(.{0,200})")
 
 
 def is_secret(name: str) -> bool:
-    """Whether the setting's name says that its value is a secret."""
+    """Return whether a setting's name suggests that its value is a secret."""
     return _SECRET.search(name) is not None
 
 
 def value_of(name: str, value: Any) -> Any:
-    """The value with secrets redacted, also the user and the parameters of a URL."""
+    """Return a setting's value with secrets redacted, including a URL's credentials and query."""
     if is_secret(name) and value is not None:
         return HIDDEN
     if isinstance(value, Mapping):
@@ -52,16 +55,16 @@ def value_of(name: str, value: Any) -> Any:
 
 
 def log_text(text: str) -> str:
-    """Text of a log, with the values of secrets redacted."""
+    """Return the text of a log with passwords, tokens and private keys redacted."""
     text = _PEM.sub(rf"\g<1>{HIDDEN}", text)
     return _USER.sub(f"://{HIDDEN}@", _SPOKEN.sub(rf"\g<1>{HIDDEN}", text))
 
 
 def settings(text: str, known: Mapping[str, object], file: str = ".toml") -> dict[str, Any]:
-    """The settings of a file by dotted name: {"settings": ..., "problem": None or an error}.
+    """Parse a settings file, and return {"settings": redacted values, "problem": an error or None}.
 
-    If the file cannot be parsed, the end of a secret is unknown: only lines that begin with one of
-    the `known` names are included, and never comments.
+    If the file cannot be parsed, the end of a secret is unknown. Then only lines that begin with
+    one of the `known` names are included, and never comments.
     """
     try:
         values, is_kafkas = parse_settings(text, file)

@@ -1,17 +1,22 @@
-"""The process manager behind `quorate dev`: a whole cluster on one machine, for one command.
+"""This process manager runs a whole cluster on one machine, for the command `quorate dev`.
 
-It automates what an operator does by hand on several machines: choose ports and directory ids
-(`plan`, `ports`), format the directories, write one configuration file per broker (`directories`),
-run every broker as a separate process (`supervisor`, with `cli.supervision`), wait until the
-cluster is ready for clients, and write the ready file (`ready`). Temporary directories of
-killed runs are removed by the next run (`temporary`). The console is one of the `services`, which
-start when they are first used; its buttons send `controls`.
+It automates what an operator does by hand on several machines:
 
-Rules: brokers get no special treatment, they run `quorate broker start` with an ordinary settings
-file; readiness is checked as a client, not reported by the processes.
+1. It chooses ports and directory ids (`plan`, `ports`).
+2. It formats the directories and writes a settings file for each broker (`directories`). `--secure`
+   adds users and TLS (`security`, `certificates`).
+3. It runs every broker as a separate process (`supervisor` and its `options`, with
+   `cli.supervision`).
+4. It waits until the cluster is ready for clients, and writes the ready file (`ready`).
 
-A single broker is a separate process too. In this one it would need less memory, but it could not
-be restarted, and `kill -9` would also kill the supervisor.
+The next run removes the temporary directories of killed runs (`temporary`). The console and the
+registry are `services`, which start when they are first used. The console's buttons send `controls`
+through `remote_control`.
 
-trio is allowed here; `options`, `plan`, `ports` and `ready` do without.
+Brokers get no special treatment: they run `quorate broker start` with an ordinary settings file.
+Readiness is checked as a client, and not reported by the processes. A single broker is a separate
+process too. Inside the supervisor it would need less memory, but it could not be restarted, and
+`kill -9` would also kill the supervisor.
+
+trio is allowed here, but `options`, `plan`, `ports` and `ready` do not import it.
 """

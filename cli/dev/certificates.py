@@ -1,4 +1,4 @@
-"""Certificates for the brokers of `quorate dev --secure`."""
+"""Generate a CA and the brokers' certificates for `quorate dev --secure`."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ _SIGNS_CERTIFICATES: Final = x509.KeyUsage(
 
 
 class Authority:
-    """A new CA. Its key exists only here, so that nobody can make further certificates later."""
+    """This is a new CA. Its key is never stored, so nobody can issue further certificates later."""
 
     def __init__(self) -> None:
         self._key = ec.generate_private_key(ec.SECP256R1())
@@ -42,11 +42,11 @@ class Authority:
 
     @property
     def pem(self) -> bytes:
-        """What brokers and clients have to trust."""
+        """Return the CA's certificate in PEM format, which brokers and clients have to trust."""
         return self._certificate.public_bytes(Encoding.PEM)
 
     def issue(self, title: str, *uris: str) -> bytes:
-        """A new key and its certificate, for this machine and with these URIs."""
+        """Return a new key and its certificate as PEM, valid for localhost and for these URIs."""
         key = ec.generate_private_key(ec.SECP256R1())
         names = [x509.DNSName("localhost"), x509.IPAddress(ip_address(HOST))]
         identities = [x509.UniformResourceIdentifier(uri) for uri in uris]

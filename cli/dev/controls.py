@@ -1,7 +1,7 @@
-"""What the console may ask of `quorate dev`, over a pair of sockets that only these two have.
+"""Define the commands that the console sends to `quorate dev` over a private socket pair.
 
-A datagram is a command and a broker's id, or `TELL`. The answer is the state of each broker's
-process, as JSON.
+A datagram has a command and a broker's id, or `TELL`, which only queries. The response is the state
+of each broker's process, as JSON.
 """
 
 from __future__ import annotations

@@ -19,15 +19,14 @@ from raftlog.errors import Misconfigured
 
 BUCKET = "bucket"
 TIERING_INTERVAL_MS = 1000
-"""Who tries tiered storage wants to see it work at once."""
+"""Tiering runs often, so that somebody who tries tiered storage sees it work at once."""
 
 
 def prepare(plan: DevPlan, kept_in: Path, *, fsync: bool, tiered: bool = False) -> dict[int, str]:
     """Write configuration files, and format directories that have never been formatted.
 
-    Returns the reasons why brokers cannot be started, by id. `kept_in` is the plan file, which
-    records the formatted directories. It is written after them, so a directory recorded there did
-    exist.
+    Return the reasons why brokers cannot be started, by id. `kept_in` is the plan file, which
+    records the formatted directories.
     """
     voters = tuple(
         Voter(broker.id, broker.directory, broker.peer.host, broker.peer.port)
@@ -50,13 +49,15 @@ def prepare(plan: DevPlan, kept_in: Path, *, fsync: bool, tiered: bool = False) 
             _make(broker, identity, users if broker in plan.voters else ())
         except Failed as error:
             refused[broker.id] = error.message
+    # The plan is saved last, so a directory that it records did exist. If one is missing later, it
+    # was lost, and formatting it again would let its broker vote without its data.
     made = [broker.id for broker in plan.brokers if broker.id not in refused]
     plans.save(plan.with_formatted(made), kept_in)
     return refused
 
 
 def _store_settings(folder: Path, *, wanted: bool) -> dict[str, str | int | bool]:
-    """A kept cluster that has had the folder goes on with it."""
+    """Return the settings for tiered storage, if it is wanted or the cluster has used it before."""
     if wanted:
         folder.mkdir(exist_ok=True)
     if not folder.is_dir():
@@ -68,14 +69,15 @@ def _store_settings(folder: Path, *, wanted: bool) -> dict[str, str | int | bool
 
 
 def is_lost(broker: BrokerPlan) -> bool:
-    """Whether its data directory existed, and is gone now."""
+    """Return whether a broker's data directory was formatted before and is now missing or empty."""
     return broker.formatted and not (broker.data / FILE_NAME).exists()
 
 
 def about_lost(plan: DevPlan, refused: Collection[int]) -> list[str]:
-    """The message about lost data directories: why they are not created again, and what to do.
+    """Return a message on why lost data directories are not recreated, if there are any.
 
-    `refused`: all brokers that are not started. The plan may be as it was before `prepare`.
+    `refused` has the ids of all brokers that are not started. The plan may be as it was before
+    `prepare`.
     """
     lost = [broker for broker in plan.brokers if broker.id in refused and is_lost(broker)]
     if not lost:
@@ -95,8 +97,8 @@ def about_lost(plan: DevPlan, refused: Collection[int]) -> list[str]:
 
 
 def _make(broker: BrokerPlan, identity: Properties, users: tuple[FirstUser, ...]) -> None:
-    """Format the directory unless it is formatted like this; fails when that is refused or
-    fails."""
+    """Format a broker's directory unless it already has this identity. Raises Failed on a
+    conflict."""
     if broker.data.exists() and not broker.data.is_dir():
         raise Failed(
             f"{broker.data} should be its data directory, but is a file: put the directory back "
@@ -109,7 +111,8 @@ def _make(broker: BrokerPlan, identity: Properties, users: tuple[FirstUser, ...]
 
 
 def _properties(broker: BrokerPlan) -> Properties | None:
-    """None if they cannot be read; formatting reports that."""
+    """Return a broker's stored properties, or None if unreadable, which formatting reports
+    later."""
     if not (broker.data / FILE_NAME).exists():
         return None
     try:
@@ -119,14 +122,16 @@ def _properties(broker: BrokerPlan) -> Properties | None:
 
 
 def _common_recovery(plan: DevPlan) -> str:
-    """The recovery id that all directories have, as after a restore; otherwise empty."""
+    """Return the recovery id that all directories share, as after a restore, or an empty string."""
     ids = {found.recovery for found in map(_properties, plan.brokers) if found}
     return ids.pop() if len(ids) == 1 else ""
 
 
 def _refuse_recovered(broker: BrokerPlan, identity: Properties) -> None:
-    """Fails after a forced recovery, because the plan describes the cluster before it. A restore
-    changes no voters, so the plan holds once all directories are prepared."""
+    """Raise Failed after a forced recovery, because the plan describes the cluster before it.
+
+    A restore changes no voters, so the plan is valid again once all directories are prepared.
+    """
     found = _properties(broker)
     if found is None:
         return

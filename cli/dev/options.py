@@ -1,4 +1,4 @@
-"""The brokers' command, and options of `quorate dev` for the supervisor."""
+"""Define the options of the `quorate dev` supervisor, and the command that starts a broker."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from cli.supervision.processes import GRACE_S, start_command
 
 @dataclass(frozen=True, slots=True)
 class DevOptions:
-    """Options of `quorate dev` for the supervisor."""
+    """These are the options of `quorate dev` that its supervisor needs."""
 
     restart: bool = True
     ready_file: Path | None = None
@@ -20,10 +20,10 @@ class DevOptions:
     stop_with_stdin: bool = False
     registry: bool = False
     console_port: int | None = None
-    """None: the usual one if that is free. 0: any free one."""
+    """None selects the console's usual port if that is free, and 0 selects any free port."""
     registry_port: int | None = None
 
 
 def broker_command(broker: BrokerPlan) -> list[str]:
-    """The command that runs the broker."""
+    """Return the `quorate broker start` command line for one broker of the plan."""
     return start_command(["--config", str(broker.config)])

@@ -1,4 +1,4 @@
-"""The plan of a cluster: brokers, ports and directories. It is stored in the data directory."""
+"""A plan lists a dev cluster's brokers, ports and directories, and is stored with its data."""
 
 from __future__ import annotations
 
@@ -28,16 +28,16 @@ REPLICATION_FACTOR_MAX = 3
 VOTERS_MAX = 3
 """The first brokers of a larger cluster are voters of the metadata quorum, the others observers."""
 CONSUMER_HEARTBEAT_MS = 500
-"""Members learn of changes of their group with their heartbeats."""
+"""Consumers heartbeat often, because that is how they learn of changes in their group."""
 ONE_NODE_WAL_SEGMENT_BYTES = 16 * 1024 * 1024
 PLAN_FILE = "dev.json"
 FORMAT = 2
-"""Version of the plan file. Format 1 did not record which directories had been formatted."""
+"""This is the plan file's version. Format 1 did not record which directories were formatted."""
 
 
 @dataclass(frozen=True, slots=True)
 class BrokerPlan:
-    """One broker to run. `directory` is its directory id, 16 bytes."""
+    """This describes one broker of `quorate dev`. `directory` is its directory id of 16 bytes."""
 
     id: int
     directory: bytes
@@ -46,71 +46,73 @@ class BrokerPlan:
     admin: Address
     root: Path
     formatted: bool = False
-    """The data directory was created. If it is gone now, its data is lost."""
+    """This is true once the data directory was created. If it is missing then, its data is lost."""
     store: Address | None = None
-    """Where it serves the key-value store. Each start chooses that anew, so it is not stored."""
+    """The broker serves the key-value store here. Each start chooses anew, so this is not
+    stored."""
 
     @property
     def data(self) -> Path:
-        """The broker's log directory (log.dirs)."""
+        """Return the broker's data directory, `log.dirs`."""
         return self.root / f"broker-{self.id}" / "data"
 
     @property
     def config(self) -> Path:
-        """Its configuration file."""
+        """Return the path of the broker's settings file."""
         return self.root / f"broker-{self.id}" / "broker.toml"
 
     @property
     def log(self) -> Path:
-        """The log file of the broker."""
+        """Return the path of the file that receives the broker's log output."""
         return self.root / f"broker-{self.id}" / "broker.log"
 
 
 @dataclass(frozen=True, slots=True)
 class DevPlan:
-    """The brokers of a cluster, and its id."""
+    """This describes a whole cluster of `quorate dev`: its id and its brokers."""
 
     cluster_id: str
     brokers: tuple[BrokerPlan, ...]
     secure: bool = False
-    """Clients authenticate over TLS, and brokers have certificates."""
+    """If true, clients authenticate over TLS, and brokers have certificates."""
 
     @property
     def bootstrap(self) -> str:
-        """The Kafka addresses of all brokers, for `--bootstrap`."""
+        """Return the Kafka addresses of all brokers, in the form that `--bootstrap` takes."""
         return ",".join(str(broker.kafka) for broker in self.brokers)
 
     @property
     def is_default(self) -> bool:
-        """Whether this is the cluster that commands without options go to."""
+        """Return whether the cluster is on the default port, where commands without options
+        look."""
         return self.brokers[0].kafka.port == DEFAULT_PORT
 
     @property
     def store(self) -> str | None:
-        """The addresses of the key-value store, for `--address`; None if it is not served."""
+        """Return the key-value store's addresses for `--address`, or None if it is not served."""
         return ",".join(str(broker.store) for broker in self.brokers if broker.store) or None
 
     @property
     def voters(self) -> tuple[BrokerPlan, ...]:
-        """The initial voters of the metadata quorum."""
+        """Return the initial voters of the metadata quorum."""
         return self.brokers[:VOTERS_MAX]
 
     @property
     def majority(self) -> int:
-        """The number of voters that the cluster needs."""
+        """Return how many voters must run for the cluster to have a controller."""
         return len(self.voters) // 2 + 1
 
     def log_of(self, service: str) -> Path:
-        """The log file of a process beside the brokers."""
+        """Return the log file of a service that runs beside the brokers, such as the console."""
         return self.brokers[0].root / f"{service}.log"
 
     def with_formatted(self, brokers: Collection[int]) -> DevPlan:
-        """A copy of the plan that records the data directories of `brokers` as created."""
+        """Return a copy of the plan that records the data directories of `brokers` as created."""
         marked = [replace(b, formatted=b.formatted or b.id in brokers) for b in self.brokers]
         return replace(self, brokers=tuple(marked))
 
     def addresses(self) -> list[Address]:
-        """All addresses that the brokers will bind."""
+        """Return all addresses that the brokers will bind."""
         return [
             address
             for broker in self.brokers
@@ -139,8 +141,11 @@ def obtain(root: Path, nodes: int | None, port: int | None, *, secure: bool = Fa
 
 
 def with_store(plan: DevPlan, port: int | None) -> DevPlan:
-    """A copy in which the brokers serve the store at `port` and those that follow; 0 picks free
-    ones. Without `port`, only the default cluster gets the default ports."""
+    """Return a plan whose brokers serve the key-value store on consecutive ports from `port`.
+
+    0 picks free ports. With None, only the cluster on the default Kafka port gets the store's
+    default ports.
+    """
     count = len(plan.brokers)
     if port is None:
         port = DEFAULT_STORE_PORT if plan.is_default else 0
@@ -161,7 +166,7 @@ def _pick(count: int) -> list[int]:
 
 
 def create(root: Path, nodes: int, port: int) -> DevPlan:
-    """A new plan. Kafka ports are `port` and those that follow; 0 picks free ones."""
+    """Create a plan whose Kafka ports are consecutive from `port`. A port of 0 picks free ones."""
     if port == 0:
         picked = _pick(3 * nodes)
         kafka, peer, admin = picked[:nodes], picked[nodes : 2 * nodes], picked[2 * nodes :]
@@ -192,12 +197,12 @@ def create(root: Path, nodes: int, port: int) -> DevPlan:
 
 
 def new_cluster_id() -> str:
-    """22 characters, in the form Kafka gives to cluster ids (URL-safe base64 of 16 bytes)."""
+    """Return a random cluster id in Kafka's form: 16 bytes as 22 characters of URL-safe base64."""
     return secrets.token_urlsafe(16)
 
 
 def settings(broker: BrokerPlan, nodes: int, *, fsync: bool) -> dict[str, str | int | bool]:
-    """The broker's configuration."""
+    """Return the settings for one broker of a dev cluster that has `nodes` brokers."""
     wanted: dict[str, str | int | bool] = {
         "node.id": broker.id,
         "listeners": f"PLAINTEXT://{broker.kafka}",
@@ -223,7 +228,7 @@ def settings(broker: BrokerPlan, nodes: int, *, fsync: bool) -> dict[str, str | 
 
 
 def toml(wanted: dict[str, str | int | bool]) -> str:
-    """A flat TOML document; JSON's strings, numbers and booleans are TOML's too."""
+    """Format settings as flat TOML. JSON's strings, numbers and booleans are valid TOML too."""
     lines = (
         f"{json.dumps(key)} = {json.dumps(value, ensure_ascii=False)}"
         for key, value in wanted.items()
@@ -255,7 +260,7 @@ def save(plan: DevPlan, path: Path) -> None:
 
 
 def load(path: Path) -> DevPlan:
-    """Read a stored plan; fails when it is invalid."""
+    """Read a stored plan. Raises PreconditionFailed if it is invalid."""
     try:
         document = files.read_json(path, files.SETTINGS)
         if document["format"] not in (1, FORMAT):
@@ -303,7 +308,7 @@ def _from_format_1(plan: DevPlan) -> DevPlan:
 
 
 def _was_made(plan: DevPlan) -> bool:
-    """Whether any directory was formatted."""
+    """Return whether any broker's data directory was created, which makes the plan final."""
     return any(broker.formatted or broker.data.exists() for broker in plan.brokers)
 
 

@@ -18,8 +18,8 @@ _FOR_BROKERS = (
 
 
 def check(addresses: Iterable[Address], advice: str = _FOR_BROKERS) -> None:
-    """Raises PreconditionFailed with the first address that cannot be bound. `advice` says how
-    to choose other ports."""
+    """Raise PreconditionFailed if an address cannot be bound. `advice` tells how to choose
+    another."""
     for address in addresses:
         if (problem := try_to_listen(address)) is not None:
             raise refusal(address, problem, advice)
@@ -36,7 +36,7 @@ def check_distinct(ports: Iterable[int]) -> None:
 
 
 def refusal(address: Address, problem: OSError, advice: str) -> Failed:
-    """The error for an address that cannot be bound."""
+    """Build the error for an address that cannot be bound, naming the process that uses it."""
     if problem.errno == errno.EADDRINUSE:
         text = (
             f"port {address.port} is in use{_by_whom(address.port)}, or use other ports: {advice}"
@@ -47,7 +47,7 @@ def refusal(address: Address, problem: OSError, advice: str) -> Failed:
 
 
 def try_to_listen(address: Address) -> OSError | None:
-    """None when a broker could listen there now, otherwise the error."""
+    """Try to listen on an address, and return the error, or None if a broker could listen there."""
     with socket.socket() as probe:
         # As the broker does: connections of a former run in TIME_WAIT don't prevent binding.
         probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
@@ -60,7 +60,7 @@ def try_to_listen(address: Address) -> OSError | None:
 
 
 def _by_whom(port: int) -> str:
-    """The process that uses the port, and how to stop it."""
+    """Return a phrase that names the process that uses the port, and how to stop it."""
     pid = system.listener_of(port)
     process = None if pid is None else system.describe(pid)
     if process is None:
@@ -76,6 +76,6 @@ def _by_whom(port: int) -> str:
 
 
 def _is_dev(pid: int) -> bool:
-    """True for a process of `quorate dev`."""
+    """Return whether a process's command line looks like that of `quorate dev`."""
     words = process.arguments if (process := system.describe(pid)) else []
     return "dev" in words and any(word == "cli.main" or "quorate" in word for word in words)

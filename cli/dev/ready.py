@@ -1,4 +1,4 @@
-"""The ready file, which gives scripts the addresses and processes of the cluster."""
+"""`quorate dev` writes a ready file, which gives scripts the cluster's addresses and processes."""
 
 from __future__ import annotations
 
@@ -18,13 +18,14 @@ def document(
     down: Mapping[int, str],
     urls: Mapping[str, str] | None = None,
 ) -> dict[str, Any]:
-    """The file's content.
+    """Return the content of the ready file.
 
-    `pid` is null for a broker that is not running; `down` is the reason why one is not started
-    (again), null for the others. `bootstrap` has all brokers: a client tries one after another.
-    `client_configs` has the files of a secure cluster's users. `urls` are those of the services;
-    `console` is null without its extra, `schema_registry` without `--registry`, and `store`
-    without `--store`.
+    `pid` is null for a broker that is not running. `down` is the reason why a broker is not started
+    or restarted, and null for the others. `bootstrap` has all brokers, since a client tries one
+    after another. `client_configs` has the files of a secure cluster's users.
+
+    `urls` are the services' addresses. `console` is null if its extra is not installed,
+    `schema_registry` without `--registry`, and `store` without `--store`.
     """
     return {
         "bootstrap": plan.bootstrap,
@@ -53,12 +54,12 @@ def document(
 
 
 def write(path: Path, content: dict[str, Any]) -> None:
-    """Replace the file atomically: a reader sees the old content or the new."""
+    """Replace the ready file atomically, so that a reader sees the old content or the new."""
     temporary = path.with_name(f".{path.name}.{os.getpid()}")
     temporary.write_text(json.dumps(content, indent=1) + "\n", encoding="utf-8")
     temporary.replace(path)
 
 
 def remove(path: Path) -> None:
-    """Remove the file when the cluster has stopped."""
+    """Remove the ready file when the cluster has stopped."""
     path.unlink(missing_ok=True)

@@ -1,4 +1,4 @@
-"""The console's end of `controls`."""
+"""The console uses this module to send the commands of `controls` to `quorate dev`."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ LIMIT_S: Final = 10.0
 
 
 class RemoteControl:
-    """Stops and starts the brokers of the parent process."""
+    """This lets the console stop and start the brokers of its parent process, `quorate dev`."""
 
     def __init__(self, descriptor: int) -> None:
         self._socket = socket.socket(fileno=descriptor)
@@ -23,11 +23,15 @@ class RemoteControl:
         self._turn = trio.Lock()
 
     async def states(self) -> dict[int, str]:
-        """Of each broker's process; none if `quorate dev` does not respond."""
+        """Return the state of each broker's process, or nothing if `quorate dev` does not
+        respond."""
         return await self.send(TELL, 0)
 
     async def send(self, command: str, broker: int) -> dict[int, str]:
-        """Returns the states, without waiting for the command's effect."""
+        """Send a command, and return the processes' states without waiting for its effect.
+
+        The result is empty if `quorate dev` does not respond.
+        """
         with trio.move_on_after(LIMIT_S), suppress(OSError):
             async with self._turn:
                 with suppress(BlockingIOError):

@@ -1,6 +1,6 @@
-"""What `quorate dev --secure` adds: certificates, two users, and settings for their clients.
+"""Create the certificates, the two users and the client settings of `quorate dev --secure`.
 
-The files are in the directory `security` of the cluster, and are made once.
+The files are created once, in the directory `security` of the cluster.
 """
 
 from __future__ import annotations
@@ -28,9 +28,9 @@ from partitions.tools.errors import PreconditionFailed
 from raftlog import system
 
 ADMIN: Final = "admin"
-"""The user who may do everything."""
+"""This is the cluster's super user, who may do everything."""
 ALICE: Final = "alice"
-"""May do everything with topics, groups and transactional ids whose names begin with her own."""
+"""This user has full access to topics, groups and transactional ids that begin with `alice-`."""
 USERS: Final = (ADMIN, ALICE)
 PREFIX: Final = f"{ALICE}-"
 MECHANISM: Final = ScramMechanism.SCRAM_SHA_256.title
@@ -38,24 +38,23 @@ PASSWORD_BYTES: Final = 12
 
 
 def directory(plan: DevPlan) -> Path:
-    """Where the files are."""
+    """Return the directory that holds the cluster's certificates and client settings."""
     return plan.brokers[0].root / "security"
 
 
 def client_config(plan: DevPlan, user: str) -> Path:
-    """The file with a user's settings, for `--client-config` and for kcat's -F."""
+    """Return the path of a user's client settings, for `--client-config` and for kcat's -F."""
     return directory(plan) / f"{user}.properties"
 
 
 def client_settings(plan: DevPlan, user: str) -> dict[str, str]:
-    """The user's settings of TLS and credentials, with librdkafka's names."""
+    """Return a user's TLS settings and credentials, under librdkafka's names."""
     settings = read_client_file(client_config(plan, user)).settings
     return {name: value for name, value in settings.items() if name != ADDRESSES}
 
 
 def prepare(plan: DevPlan) -> tuple[FirstUser, ...]:
-    """Make the files if there are none. Returns the records of the users, for voters that are
-    formatted now."""
+    """Create the security files if needed, and return the users and ACLs for formatting a voter."""
     folder = directory(plan)
     if not folder.exists():
         if any(broker.formatted for broker in plan.brokers):
@@ -86,7 +85,7 @@ def prepare(plan: DevPlan) -> tuple[FirstUser, ...]:
 
 
 def _set_addresses(file: Path, bootstrap: str) -> None:
-    """This is done at each start, because the files of earlier releases have no addresses."""
+    """Put the brokers' addresses into a client's file. Those of earlier releases have none."""
     lines = files.read_text(file, files.CLIENT_SETTINGS, latin1=True).splitlines()
     others = [line for line in lines if line.partition("=")[0].strip() != ADDRESSES]
     wanted = f"{ADDRESSES}={bootstrap}"
@@ -128,7 +127,7 @@ def _make(plan: DevPlan, folder: Path) -> None:
 
 
 def broker_settings(broker: BrokerPlan) -> dict[str, str]:
-    """The settings of a broker that differ from those of an open cluster."""
+    """Return the settings that turn on TLS, authentication and ACLs for one broker."""
     folder = broker.root / "security"
     of_store = {"listener.security.protocol.map": "SASL_SSL:SASL_SSL,STORE:SSL"}
     return {
@@ -144,7 +143,7 @@ def broker_settings(broker: BrokerPlan) -> dict[str, str]:
 
 
 def examples(plan: DevPlan, bootstrap: str) -> list[str]:
-    """Lines to paste into programs of alice."""
+    """Return example settings with which common Kafka clients connect as the user alice."""
     settings = client_settings(plan, ALICE)
     pairs = {"bootstrap.servers": bootstrap, **settings}.items()
     authority, password = settings["ssl.ca.location"], settings["sasl.password"]

@@ -1,7 +1,7 @@
-"""The processes beside the brokers that serve HTTP, such as the console.
+"""A service is an HTTP process that `quorate dev` runs beside the brokers, such as the console.
 
-They cost nothing until they are used: their port is open from the start, but the process only
-starts at the first connection, and gets the socket.
+A service costs nothing until it is used. Its port is open from the start, but its process only
+starts at the first connection, and inherits the socket.
 """
 
 from __future__ import annotations
@@ -31,27 +31,31 @@ _UNSET: Final = (
     BOOTSTRAP_VARIABLE,
     registries.VARIABLE,
 )
-"""The user's variables may be those of another cluster."""
+"""These variables are cleared for a service, because the user's may point to another cluster."""
 
 
 @dataclass
 class Service:
-    """A command with the options of `cli.commands.listening`. Its port is open until `close`."""
+    """A service is a command that is started on demand. Its port stays open until `close`.
+
+    The command must take the options of `cli.commands.listening`.
+    """
 
     name: str
-    """The field of its address in the ready file, and the name of its log."""
+    """This names the service's field in the ready file, and its log file."""
     port: int
-    """If that is 0, it gets any free one. So it does if that is taken, unless `option` is set."""
+    """A free port is used instead if this is 0, or if it is taken and `option` is not set."""
     words: Sequence[str]
-    """The command, after `quorate`."""
+    """These are the command's arguments after `quorate`."""
     descriptors: Sequence[int] = ()
-    """Further ones that it inherits."""
+    """The process inherits these file descriptors besides its listening socket."""
     scheme: str = "http"
     option: str = ""
-    """The option with which the user has asked for this very port."""
+    """If the user chose the port explicitly, this names the option, and a taken port is an
+    error."""
     listener: socket.socket = field(init=False)
     taken_port: int | None = field(init=False, default=None)
-    """The port that it should have had, and did not get."""
+    """If the wanted port was taken and another one is used, this is the wanted port."""
 
     def __post_init__(self) -> None:
         try:
@@ -66,11 +70,11 @@ class Service:
 
     @property
     def url(self) -> str:
-        """Without a slash at the end."""
+        """Return the service's base URL, without a trailing slash."""
         return f"{self.scheme}://{HOST}:{self.port}"
 
     def start(self, plan: DevPlan) -> Popen[bytes]:
-        """Start its process."""
+        """Start the service's process, and pass it the listening socket."""
         own = self.listener.fileno()
         command = launcher.quorate(*self.words, "--listen-fd", str(own), "--stop-with-stdin")
         environment = dict.fromkeys(_UNSET, "")
@@ -79,7 +83,8 @@ class Service:
         )
 
     def refuse(self, sentence: str) -> None:
-        """Respond to those who wait for a process that has failed."""
+        """Respond with 503 and this message to the clients that wait for a process that has
+        failed."""
         self.listener.setblocking(False)
         head = "HTTP/1.1 503 Service Unavailable\r\nContent-Type: text/plain; charset=utf-8\r\n"
         head += "X-Content-Type-Options: nosniff\r\nConnection: close\r\n"
@@ -94,24 +99,28 @@ class Service:
                 connection.recv(1 << 16)  # closing with unread input would reset it
 
     def close(self) -> None:
-        """Close its port."""
+        """Close the service's listening socket."""
         self.listener.close()
 
 
 def wanted_port(plan: DevPlan, chosen: int | None, usual: int) -> int:
-    """The user's choice, or else `usual` for the default cluster. Others leave it to that one."""
+    """Return the port that the user chose, or else `usual` for the default cluster and 0 for
+    others."""
     if chosen is not None:
         return chosen
     return usual if plan.is_default else 0
 
 
 def target_words(plan: DevPlan) -> list[str]:
-    """The options that lead a command to this cluster, whatever the user's profile."""
+    """Return the options that point a command to this cluster, whatever the user's profile."""
     return ["--bootstrap", plan.bootstrap, "--profile", "none"]
 
 
 def console(plan: DevPlan, controls: int, registry_url: str | None, port: int | None) -> Service:
-    """`controls` is its end of the sockets of `cli.dev.controls`. It gets no user's password."""
+    """Define the console's service, which gets no user's password.
+
+    `controls` is the descriptor of the console's end of the socket pair in `cli.dev.controls`.
+    """
     settings: Mapping[str, str] = {}
     if plan.secure:
         settings = security.client_settings(plan, security.ALICE)
@@ -126,8 +135,11 @@ def console(plan: DevPlan, controls: int, registry_url: str | None, port: int | 
 
 
 def registry(plan: DevPlan, port: int | None) -> Service:
-    """In a secure cluster it authenticates as the admin, and has the certificate of the first
-    broker."""
+    """Define the schema registry's service.
+
+    In a secure cluster it authenticates as the admin, and serves with the first broker's
+    certificate.
+    """
     words = ["registry", "serve", *target_words(plan), "--timeout", "60"]
     words += ["--replication-factor", str(min(3, len(plan.brokers)))]
     if plan.secure:

@@ -40,7 +40,7 @@ VERSIONS = {ApiKey.METADATA: 4}
 
 
 class Supervisor:
-    """One cluster's processes. `run` is called once."""
+    """This starts, restarts and stops the processes of one dev cluster. Call `run` only once."""
 
     def __init__(
         self,
@@ -53,15 +53,18 @@ class Supervisor:
         services: Sequence[Service] = (),
         commands: socket.socket | None = None,
     ) -> None:
-        """`refused`: brokers that must not be started, and why; `started`: running processes;
-        `commands`: the socket of `controls`."""
+        """Prepare to supervise the plan's brokers.
+
+        `refused` maps brokers that must not be started to the reason. `started` has the processes
+        that already run. `commands` is the socket on which the console sends `controls`.
+        """
         self.services = services
         self._commands = commands
         self._running: dict[int, trio.CancelScope] = {}
         self._wanted: dict[int, trio.Event] = {}
-        """Set to start a broker again that has been stopped."""
+        """Setting a broker's event starts that broker again after it was stopped."""
         self._paused: set[int | None] = set()
-        """Pids."""
+        """These are the pids of the brokers that were paused with SIGSTOP."""
         self._plan = plan
         self._options = options
         self._tell = say
@@ -70,7 +73,7 @@ class Supervisor:
         self._kept: dict[int, KeptProcess] = {}
         self._down = dict(refused or {})
         self._kind = PreconditionFailed if self._down else Failed
-        """The type of the failure when the cluster fails to start."""
+        """This exception type is raised if the cluster fails to start."""
         self._serving = False
         self._failure: Failed | None = None
         self._scope = trio.CancelScope()
@@ -78,16 +81,16 @@ class Supervisor:
 
     @property
     def pids(self) -> dict[int, int]:
-        """Pids of running brokers, by broker id."""
+        """Return the pids of the running brokers, by broker id."""
         return {broker: kept.pid for broker, kept in self._kept.items() if kept.pid is not None}
 
     @property
     def down(self) -> dict[int, str]:
-        """Reasons of brokers that are not started (again), by broker id."""
+        """Return, by broker id, why brokers were not started or are no longer restarted."""
         return dict(self._down)
 
     def document(self) -> dict[str, Any]:
-        """The content of the ready file."""
+        """Return the current content of the ready file."""
         urls = {service.name: service.url for service in self.services}
         return ready.document(self._plan, self.pids, self._down, urls)
 
@@ -104,11 +107,11 @@ class Supervisor:
     async def run(
         self, on_ready: Callable[[], None], prepare: Callable[[], None] | None = None
     ) -> None:
-        """Run until `stop`. `on_ready` is called once the cluster is ready. Before that, `prepare`
-        runs in a thread, as a client of the brokers and the services.
+        """Run the cluster until `stop`, and call `on_ready` once it is ready.
 
+        Before that, `prepare` runs in a thread, as a client of the brokers and the services.
         Brokers that do not start are left out while the others are a majority of the voters. Raises
-        Fails when the cluster does not become ready, or when no broker is left.
+        Failed if the cluster does not become ready, or if no broker is left.
         """
         self._need_majority()
         if self._failure is not None:
@@ -161,7 +164,8 @@ class Supervisor:
             await trio.lowlevel.checkpoint()
 
     def _expected(self) -> dict[int, Address]:
-        """The brokers that have to become ready: those that are not down for good."""
+        """Return the addresses of the brokers that must become ready: all that were not given
+        up."""
         return {b.id: b.kafka for b in self._plan.brokers if b.id not in self._down}
 
     def _need_majority(self) -> None:
@@ -226,7 +230,8 @@ class Supervisor:
                 service.refuse(f"quorate's {service.name} has failed: {reason}")
 
     async def _obey(self, commands: socket.socket) -> None:
-        """Do what the console's buttons say."""
+        """Execute the commands from the console's buttons, and respond with the processes'
+        states."""
         commands.setblocking(False)
         while True:
             await trio.lowlevel.wait_readable(commands)
@@ -239,7 +244,8 @@ class Supervisor:
                 commands.send(json.dumps(self.states()).encode())
 
     def control(self, command: str, broker: int) -> None:
-        """One of `controls.COMMANDS`. A broker that is killed here stays down until `START`."""
+        """Apply one of `controls.COMMANDS` to a broker. A killed broker stays down until
+        `START`."""
         kept = self._kept[broker]
         self._say(f"console: {command} broker {broker}")
         if command == controls.PAUSE:
@@ -256,7 +262,7 @@ class Supervisor:
             self._wanted[broker].set()
 
     def states(self) -> dict[int, str]:
-        """Of the processes that `control` can change."""
+        """Return whether each broker's process is running, paused or stopped."""
         self._paused &= set(self.pids.values())
 
         def state(broker: int, pid: int | None) -> str:
@@ -293,7 +299,8 @@ class Supervisor:
 
 
 def _listed_by(network: Network, address: Address) -> frozenset[int]:
-    """The brokers that one broker lists; none when it does not answer (properly) yet."""
+    """Return the broker ids in one broker's metadata, or none if it does not respond properly
+    yet."""
     client = Client(network, [address], timeout_s=ASK_TIMEOUT_S, retry=NO_RETRY, versions=VERSIONS)
     with closing(client), suppress(ClientError):
         return frozenset(connecting.complete(client.brokers()))
@@ -323,12 +330,12 @@ async def _all_serve(network: Network, brokers: Mapping[int, Address]) -> bool:
 
 
 def tail(path: Path) -> str:
-    """The last lines of a log, indented."""
+    """Return the last lines of a log, indented for an error message."""
     return "\n".join(f"    {line}" for line in _last_lines(path)[-TAIL_LINES:]) or "    (empty)"
 
 
 def last_words(path: Path) -> str:
-    """The last line of a log, which has a command's error."""
+    """Return the last non-empty line of a log, where a failed command has printed its error."""
     lines = [line for line in _last_lines(path) if line.strip()]
     return lines[-1].removeprefix("quorate: ") if lines else f"{path} is empty"
 

@@ -1,4 +1,4 @@
-"""Temporary directories of clusters, and the removal of those of killed runs.
+"""Create temporary directories for dev clusters, and remove those that killed runs left behind.
 
 A run holds a lock on a file in its directory. When the process is killed the kernel releases the
 lock, and the next run removes directories whose file is unlocked. A directory that is kept on
@@ -24,7 +24,7 @@ BROKER_LOCKS = f"broker-*/data/{LOCK_NAME}"
 
 @contextmanager
 def locked_directory() -> Iterator[Path]:
-    """A new directory with the lock on it. The caller removes the directory."""
+    """Create a temporary directory and hold its lock during the block. The caller removes it."""
     directory = Path(tempfile.mkdtemp(prefix=PREFIX))
     # Locked first and renamed then, so that no other process sees it unlocked.
     draft = directory / f".{LOCK_FILE}"
@@ -39,7 +39,8 @@ def locked_directory() -> Iterator[Path]:
 
 
 def keep(directory: Path) -> None:
-    """Keep the directory after the end of this process."""
+    """Remove a directory's lock file, so that later runs do not delete the directory as
+    abandoned."""
     (directory / LOCK_FILE).unlink(missing_ok=True)
 
 
@@ -49,7 +50,7 @@ def remove_abandoned() -> list[Path]:
 
 
 def running() -> list[Path]:
-    """The directories of this user's active runs."""
+    """Return the temporary directories of this user's running dev clusters."""
     return [each for each in _all() if _is_running(each)]
 
 
@@ -69,6 +70,7 @@ def _remove_if_abandoned(directory: Path) -> bool:
     try:
         if directory.is_symlink() or directory.stat().st_uid != os.getuid():
             return False
+        # Brokers outlive a killed supervisor for a moment, so their locks must be free too.
         locks = [directory / LOCK_FILE, *directory.glob(BROKER_LOCKS)]
         if not locks[0].exists() or any(map(_is_locked, locks)):
             return False

@@ -1,5 +1,5 @@
-"""Prometheus' alerting rules and Grafana's dashboards, which `quorate monitoring` prints.
+"""This package defines the Prometheus alerts and Grafana dashboards of `quorate monitoring`.
 
 - `alerts` and `dashboards` are the only source. `docs/generators/chart.py` writes Helm's copies.
-- `queries`: how a query is limited to one cluster.
+- `queries` restricts a PromQL query to one cluster.
 """

@@ -1,4 +1,4 @@
-"""The alerting rules. One job of Prometheus is one cluster, or one store."""
+"""Define the alerting rules for Prometheus. Each Prometheus job is one cluster or one store."""
 
 from __future__ import annotations
 
@@ -13,32 +13,34 @@ CRITICAL, WARNING = "critical", "warning"
 
 
 class Alert(NamedTuple):
-    """One rule."""
+    """This is one alerting rule for Prometheus."""
 
     name: str
     severity: str
     query: str
     lasts: str
-    """How long the query has to hold before the alert fires."""
+    """The query has to hold for this long before the alert fires."""
     summary: str
     section: str
-    """The anchor in the troubleshooting page."""
+    """This is the anchor of the alert's section in the troubleshooting page."""
     for_one_job: str = ""
-    """A further query that fires it, if the rules are for a job that is known to be ours."""
+    """This query also fires the alert, but only in rules for a named job, which is known to be
+    ours."""
 
 
 def _rises(counter: str) -> str:
-    """A counter that has no row before its first event has no increase then."""
+    """Return a query for a counter that has risen, or has just appeared, which `increase`
+    misses."""
     return f"increase({counter}{{}}[15m]) > 0 or ({counter}{{}} unless {counter}{{}} offset 15m)"
 
 
 def _has_vanished(metric: str) -> str:
-    """The jobs that had the metric within a day. Targets may vanish together with their `up`."""
+    """Return a query for jobs that lost a metric within a day. `up` may vanish with the target."""
     return f"group by (job) (last_over_time({metric}{{}}[1d])) unless on (job) {metric}{{}}"
 
 
 def _in_store(query: str) -> str:
-    """A real etcd has the same metrics, and alerts of its own."""
+    """Restrict a query to quorate's store. A real etcd has the same metrics, and its own alerts."""
     return f"({query}) and on (job, instance) quorate_store_feature_level{{}}"
 
 
@@ -393,7 +395,10 @@ GROUPS: Final = {
 
 
 def rule_file(job: str = "", runbook: str = RUNBOOK) -> dict[str, Any]:
-    """All rules, as Prometheus reads them. `runbook` is where the troubleshooting page is."""
+    """Return all rules in the structure of Prometheus's rule file, for one job or for all.
+
+    `runbook` is the URL of the troubleshooting page that the alerts link to.
+    """
     return {
         "groups": [
             {"name": name, "rules": [_rule(alert, job, runbook) for alert in alerts]}
@@ -414,7 +419,7 @@ def _rule(alert: Alert, job: str, runbook: str) -> dict[str, Any]:
 
 
 def as_yaml(rules: dict[str, Any]) -> str:
-    """A `rule_file` as YAML."""
+    """Format the result of `rule_file` as YAML."""
     lines = ["groups:"]
     for group in rules["groups"]:
         lines += [f"  - name: {group['name']}", "    rules:"]

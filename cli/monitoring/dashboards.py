@@ -1,4 +1,4 @@
-"""The dashboards, and their JSON for Grafana."""
+"""Define the Grafana dashboards, and generate their JSON."""
 
 from __future__ import annotations
 
@@ -15,26 +15,27 @@ _OVER: Final = "[$__rate_interval]"
 
 
 class Panel(NamedTuple):
-    """A plot, or a single figure."""
+    """A panel of a dashboard shows a time series plot or, with `is_figure`, a single number."""
 
     title: str
     unit: str
-    """Grafana's id of the unit."""
+    """This is Grafana's identifier for the unit, such as `Bps`."""
     queries: Mapping[str, str]
-    """By legend."""
+    """This maps each legend to its PromQL query."""
     is_figure: bool = False
     is_bad_above_zero: bool = False
     bad_below: int | None = None
 
 
 class Dashboard(NamedTuple):
-    """Rows of panels about the job that the reader chooses."""
+    """A dashboard has titled rows of panels about the Prometheus job that the viewer selects."""
 
     title: str
     marker: str
-    """A metric that the jobs to choose from have."""
+    """The dashboard offers the jobs that have this metric."""
     filters: Mapping[str, str]
-    """Further labels to choose by, each with a metric that has its values."""
+    """This maps each further label that the viewer can filter by to a metric that has its
+    values."""
     rows: Mapping[str, tuple[Panel, ...]]
 
 
@@ -47,7 +48,8 @@ def _at_least(title: str, query: str, minimum: int) -> Panel:
 
 
 def _last_known(*metrics: str) -> str:
-    """The sum of figures that every broker has, also when no broker is left to tell them."""
+    """Return a query for a sum of cluster-wide gauges, with the last value if all brokers are
+    down."""
     present = " + ".join([f"{metric}{{}}" for metric in metrics])
     last = " + ".join([f"last_over_time({metric}{{}}[1d])" for metric in metrics])
     return f"(max({present}) or max({last}))"
@@ -71,7 +73,8 @@ def _top(query: str) -> str:
 
 _ACTIVE: Final = "max(quorate_brokers_active{})"
 _UP: Final = f"(count(quorate_brokers_active{{}}) < {_ACTIVE} or {_ACTIVE} or vector(0))"
-"""Without a controller nobody is fenced, so a broker also has to respond to Prometheus."""
+"""This counts the brokers that are up. Without a controller none is fenced, so scrapes count
+too."""
 _REGISTERED: Final = _last_known("quorate_brokers_active", "quorate_brokers_fenced")
 _PARTITIONS: Final = _last_known("quorate_cluster_partitions")
 _LEADERLESS: Final = (
@@ -307,7 +310,7 @@ DASHBOARDS: Final = {
 
 
 def for_grafana(name: str) -> dict[str, Any]:
-    """The dashboard of this name, for Grafana's import and for its provisioning."""
+    """Return the JSON model of the named dashboard, for importing or provisioning in Grafana."""
     dashboard = DASHBOARDS[name]
     return {
         "uid": f"quorate-{name}",
@@ -347,7 +350,8 @@ def _variables(dashboard: Dashboard) -> list[dict[str, Any]]:
 
 
 def _panels(dashboard: Dashboard) -> list[dict[str, Any]]:
-    """Figures share one line, and plots are three to a line."""
+    """Lay out the panels on Grafana's grid: single numbers share a line, and plots are three a
+    line."""
     found: list[dict[str, Any]] = []
     top = 0
     for title, panels in dashboard.rows.items():
@@ -365,7 +369,8 @@ def _panels(dashboard: Dashboard) -> list[dict[str, Any]]:
 
 
 def _thresholds(*colors: tuple[str, int | None]) -> dict[str, Any]:
-    """Grafana also uses the first color for a figure without data, so that is never green."""
+    """Build color thresholds. Grafana uses the first color for missing data, so it is never
+    green."""
     return {"mode": "absolute", "steps": [{"color": c, "value": value} for c, value in colors]}
 
 

@@ -1,4 +1,7 @@
-"""Queries in PromQL. Each metric in them has braces, even empty ones, so that a job fits in."""
+"""These helpers are shared by the PromQL queries of alerts and dashboards.
+
+Every metric in a query has braces, even empty ones, so that `of_job` can insert a matcher.
+"""
 
 from __future__ import annotations
 
@@ -6,13 +9,13 @@ import json
 from typing import Final
 
 BROKER: Final = "instance, broker"
-"""The labels that tell brokers apart: several workers share an instance."""
+"""Both labels are needed to tell brokers apart, because several workers share an instance."""
 OUTAGES: Final = "writes_refused|no_group_coordinator|shared_address"
-"""The causes of `quorate_health_warnings` with which clients fail."""
+"""These causes of `quorate_health_warnings` mean that clients' requests fail."""
 
 
 def of_job(query: str, job: str) -> str:
-    """The query for one job of Prometheus, or for all if `job` is empty."""
+    """Restrict every metric in a query to one Prometheus job. An empty `job` matches all jobs."""
     if not job:
         return query.replace("{}", "")
     matcher = f"job={json.dumps(job, ensure_ascii=False)}"

@@ -1,6 +1,11 @@
-"""Work on the data directory of a broker that does not run.
+"""These commands work on the data directory of a broker that is stopped.
 
-`formatting` prepares a directory, `dump` shows the content of its files, `recovery` performs an
-unclean recovery after the permanent loss of a majority (`partitions.recover`). Only formatting and
-a forced recovery change files.
+- `formatting` prepares a directory, with the users that `first_users` parses.
+- `dump` shows the content of a directory's files, and never changes them.
+- `recovery` forces an unclean recovery after the permanent loss of a majority
+  (`partitions.recover`). `recovery_text` prints its output, and `recovery_object_store` reads
+  tiered segments for it.
+- `restoring` prepares a directory that was restored from a disk snapshot.
+- `store_recovery` forces the recovery of the key-value store, and `store_root` resets its root
+  password.
 """

@@ -29,7 +29,8 @@ _OPTION: Final = re.compile(r'(name|password|iterations)=(?:"([^"]*)"|([^",]*))(
 def first_users(
     texts: Sequence[str], cluster_id: str, ask: Callable[[str], str]
 ) -> tuple[ScramCredentialSet, ...]:
-    """The records of the users; `ask(user)` returns a password that is not given."""
+    """Return the SCRAM credentials for `--add-scram` values. `ask(user)` supplies a missing
+    password."""
     pipeline = Pipeline(MetadataImage(cluster=Cluster(cluster_id, LEVEL_MAX)))
     records: list[ScramCredentialSet] = []
     passwords: dict[str, str] = {}
@@ -58,7 +59,7 @@ def first_users(
 
 
 def _parsed(text: str) -> tuple[str, dict[str, str]]:
-    """The mechanism and the options of one user. Errors never show the text: it has a password."""
+    """Parse one user's mechanism and options. Errors never quote the text, which has a password."""
     found = _FORM.fullmatch(text)
     options: dict[str, str] = {}
     position = 0

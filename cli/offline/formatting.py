@@ -25,7 +25,7 @@ from raftlog.errors import DiskFailed, Misconfigured
 
 
 def parse_voters(text: str) -> tuple[Voter, ...]:
-    """`node@host:port:directory,...` as in controller.quorum.voters; Invalid."""
+    """Parse `node@host:port:directory,...` as in controller.quorum.voters, or raise Invalid."""
     from metadata.settings.addresses import parse_voters as parse
 
     try:
@@ -60,9 +60,9 @@ def format_directory(
 ) -> None:
     """Create `data` if needed, and format it with the properties `wanted`.
 
-    A formatted directory is refused (Failed, PRECONDITION), unless `ignore_formatted` is set
-    and it has the same properties. `any_id`: the directory id was generated just now, so that an
-    existing one is accepted. `users`: the first ones of a new cluster.
+    A formatted directory raises PreconditionFailed, unless `ignore_formatted` is set and it has the
+    same properties. `any_id` means that the directory id was generated just now, so an existing one
+    is accepted. `users` are the first users of a new cluster.
     """
     try:
         # Checked first, so that a mistake leaves no empty directory behind.
@@ -72,6 +72,8 @@ def format_directory(
         data.mkdir(parents=True, exist_ok=True)
         fs = OsFileSystem(data)
         if not fs.exists(FILE_NAME):
+            # The properties file marks the directory as formatted, so it is written last. A crash
+            # cannot leave a formatted directory without its users.
             if users:
                 write_first_users(fs, users)
             write_properties(fs, wanted._replace(formatting=secrets.token_bytes(FORMATTING_BYTES)))
@@ -97,7 +99,8 @@ def format_directory(
 
 
 def _check_for_metadata(wanted: Properties) -> None:
-    """ValueError if the first controller could not write these properties to the metadata log."""
+    """Raise ValueError if the first controller could not write these properties to the metadata
+    log."""
     try:
         check_record(ClusterCreated(wanted.cluster_id, 1))
         check_record(VotersSet(tuple([voter.node_id for voter in wanted.voters])))
@@ -106,7 +109,7 @@ def _check_for_metadata(wanted: Properties) -> None:
 
 
 def describe_directory(data: Path) -> dict[str, Any]:
-    """The directory's properties; PreconditionFailed when it is not formatted."""
+    """Return a data directory's properties for output. Raises PreconditionFailed if unformatted."""
     try:
         found = read_properties(OsFileSystem(data))
     except (Misconfigured, OSError) as error:

@@ -1,4 +1,8 @@
-"""The implementation of `quorate cluster recover`: list, compare, plan and force."""
+"""`quorate cluster recover` lists a stopped broker's replicas, compares them, and forces one.
+
+Forcing makes a surviving replica (a *copy*) the only voter of a Raft group that has lost its
+majority.
+"""
 
 from __future__ import annotations
 
@@ -32,7 +36,7 @@ from raftlog.types import METADATA_GROUP, ReplicaId
 
 @dataclass(frozen=True, slots=True)
 class GroupSelection:
-    """The groups that the operator selected, and the options."""
+    """These are the Raft groups that the operator selected for recovery, and the risks accepted."""
 
     metadata: bool
     partitions: tuple[str, ...]
@@ -43,11 +47,12 @@ class GroupSelection:
 
     @property
     def named(self) -> bool:
-        """Whether any group is selected."""
+        """Return whether the operator selected any Raft group."""
         return bool(self.metadata or self.partitions or self.topics)
 
     def pick(self, copies: Sequence[LocalReplica]) -> list[LocalReplica]:
-        """The selected copies, by group; Invalid for a name without a copy here."""
+        """Return the selected replicas in the order of their groups. Raises Invalid if one is
+        absent."""
         picked: dict[int, LocalReplica] = {}
         if self.metadata:
             found = [copy for copy in copies if _goes_with_the_metadata(copy)]
@@ -79,28 +84,36 @@ class GroupSelection:
 
 
 def _goes_with_the_metadata(copy: LocalReplica) -> bool:
-    """True for the store, unless its copy is damaged: that must not prevent the recovery."""
+    """Return whether `--metadata` selects a replica: the metadata, and the store unless damaged.
+
+    A damaged replica of the store must not prevent the recovery.
+    """
     return copy.group == METADATA_GROUP or (copy.group == STORE_GROUP and not copy.offline)
 
 
 def _is_spared(each: ReplicaComparison, me: ReplicaId) -> bool:
-    """True for a store that has its majority, or whose copy here is empty or has no vote."""
+    """Return whether to skip the store: it has a majority, or this replica is empty or no voter."""
     copy = each.copy
     return copy.is_store and (each.majority or not copy.last.index or not copy.votes(me))
 
 
 class RecoverySession(NamedTuple):
-    """One run of the command on a locked directory."""
+    """This is one run of `quorate cluster recover` on a data directory that the caller has
+    locked."""
 
     data: Path
     part_bytes: int
     wall_ms: int
     output: str
     settings: Mapping[str, str] = {}
-    """Those of the broker's file."""
+    """These are the settings from the broker's configuration file."""
 
     def recover(self, choice: GroupSelection, reports: Sequence[Path], digits: bytes) -> None:
-        """List the copies, show the plan, or carry it out."""
+        """List the replicas, show the plan for the selected ones, or execute it if `choice.forced`.
+
+        `reports` are the other survivors' JSON reports to compare with. `digits` are 8 random bytes
+        for the recovery id.
+        """
         fs = OsFileSystem(self.data)
         here = recover.examine(fs, self.part_bytes)
         picked, me = choice.pick(here.copies), here.properties.replica
@@ -117,6 +130,8 @@ class RecoverySession(NamedTuple):
         others = [(str(path), read_report(path)) for path in reports]
         groups = [copy.group for copy in (todo if choice.named else here.copies)]
         compared = recover.compare(mine, others, groups)
+        # Every refusal comes before the first write: a group that still has a majority, or a better
+        # replica elsewhere, must not be forced.
         if choice.named:
             spared = [c.copy for c in compared if _is_spared(c, here.properties.replica)]
             todo = [copy for copy in todo if copy not in spared]
@@ -131,6 +146,8 @@ class RecoverySession(NamedTuple):
             mine = RecoveryReport(
                 plan.properties, here.copies, tuple([copy.group for copy in todo])
             )
+            # The report is stored first, so that even after a crash there is no forced directory
+            # without the report that the other survivors need for `--follow`.
             document = recover.encode_report(mine, plan)
             done = recover.keep_report(fs, self.wall_ms, json.dumps(document))
             random = SystemRandom()
@@ -167,8 +184,8 @@ class RecoverySession(NamedTuple):
         )
 
     def follow(self, path: Path, *, forced: bool) -> None:
-        """Plan or carry out the changes that another broker's recovery requires in this
-        directory."""
+        """Show or apply the changes that another broker's recovery, reported in `path`, requires
+        here."""
         fs = OsFileSystem(self.data)
         leader = read_report(path)
         here = recover.examine(fs, self.part_bytes)
@@ -191,8 +208,8 @@ def refuse_comparison(
     accept_worse: bool,
     noun: str = "broker",
 ) -> None:
-    """Raises PreconditionFailed when forcing would lose data unnecessarily, or could give a group
-    two leaders."""
+    """Raise PreconditionFailed if forcing would lose data needlessly, or could create two
+    leaders."""
     for each in compared:
         if each.majority and others:
             nodes = ", ".join(str(replica.node) for replica in each.present)
@@ -216,7 +233,7 @@ def refuse_comparison(
 
 
 def read_report(path: Path) -> RecoveryReport:
-    """The report in a file; Invalid if it is none."""
+    """Read another survivor's recovery report from a file. Raises Invalid if it is not a report."""
     try:
         return recover.decode_report(files.read_text(path, files.REPORT), str(path))
     except Misconfigured as error:

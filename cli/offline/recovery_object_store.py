@@ -1,4 +1,4 @@
-"""The object store of a stopped broker, for `quorate cluster recover`."""
+"""Read from a stopped broker's object store, for `quorate cluster recover`."""
 
 from __future__ import annotations
 
@@ -18,8 +18,11 @@ from raftlog.seams import FileSystem
 def object_reader(
     fs: FileSystem, part_bytes: int, node: int, static: Mapping[str, str]
 ) -> Callable[[str, int, int], bytes]:
-    """Reads ranges of objects, with the settings of the metadata and of the broker's file. Nothing
-    is read or reached before the first call."""
+    """Return a function that reads a range of an object, given its key, position and length.
+
+    The store's settings come from the metadata and the broker's file. Nothing is read or contacted
+    before the first call.
+    """
 
     @cache
     def backend() -> ObjectStoreBackend:

@@ -1,4 +1,4 @@
-"""The text output of `quorate cluster recover`, with all its warnings."""
+"""Print the output of `quorate cluster recover`, with all its warnings."""
 
 from __future__ import annotations
 
@@ -42,7 +42,10 @@ def show(
     compared: Sequence[ReplicaComparison],
     report: str | None,
 ) -> None:
-    """The whole output; `report` names the file that was written when the plan was carried out."""
+    """Print the directory's replicas, the comparisons, the plan and the next steps.
+
+    `report` names the file that was written if the plan was executed, and is None for a dry run.
+    """
     _show_directory(data, here)
     for each in compared:
         echo("", _compared_line(each))
@@ -109,7 +112,7 @@ def _show_directory(data: Path, here: ExaminedDirectory) -> None:
 
 
 def compared_row(each: ReplicaComparison) -> dict[str, Any]:
-    """One comparison, for JSON."""
+    """Return the comparison of one Raft group's surviving replicas as a JSON object."""
     return {
         "group": each.copy.group,
         "name": each.copy.name,
@@ -139,7 +142,7 @@ def _compared_line(each: ReplicaComparison) -> str:
 
 
 def _show_copies(plan: Forced, me: ReplicaId, *, done: bool) -> None:
-    """One paragraph per group, then the warnings that apply to all of them."""
+    """Print a paragraph for each forced Raft group, and then the warnings that apply to all."""
     echo()
     for copy, term in zip(plan.copies, plan.terms, strict=True):
         if not copy.alone(me):
@@ -257,7 +260,7 @@ def _format_command(properties: Properties) -> list[str]:
 def followed(
     here: ExaminedDirectory, plan: Following, leader: RecoveryReport, *, done: bool
 ) -> dict[str, Any]:
-    """The outcome of `--follow`, for JSON."""
+    """Return the outcome of `--follow` as a JSON object."""
     return {
         "followed": done,
         "node_id": here.properties.node_id,

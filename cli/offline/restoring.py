@@ -1,4 +1,4 @@
-"""The implementation of `quorate cluster recover --restored-as`."""
+"""`quorate cluster recover --restored-as` prepares a directory restored from a disk snapshot."""
 
 from __future__ import annotations
 
@@ -24,7 +24,8 @@ Run this with the same name on the restored directory of EVERY broker, before yo
 def restore_directory(
     data: Path, name: str, *, part_bytes: int, wall_ms: int, forced: bool, output: str
 ) -> None:
-    """Show the plan for a locked directory, or carry it out."""
+    """Show how a restored directory would be prepared, or do it if `forced`. The caller locks
+    it."""
     if not name.strip() or not name.isprintable() or len(name) > NAME_CHARACTERS_MAX:
         raise Invalid(
             f"--restored-as needs a name of 1 to {NAME_CHARACTERS_MAX} printable characters, such "

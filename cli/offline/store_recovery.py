@@ -1,4 +1,4 @@
-"""The implementation of `quorate meta recover`: inspect, compare, plan and force."""
+"""`quorate meta recover` makes a surviving replica the only voter of the key-value store."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ from raftlog.types import METADATA_GROUP
 
 
 class StoreRecoveryOptions(NamedTuple):
-    """The operator's options."""
+    """These are the options of `quorate meta recover`. `reports` are the files of `--compare`."""
 
     reports: Sequence[Path]
     accept_worse: bool
@@ -41,7 +41,10 @@ def recover_store(
     digits: bytes,
     output: str,
 ) -> None:
-    """Show the plan for a locked directory, or carry it out. `digits`: 8 random bytes."""
+    """Show the plan for recovering the key-value store, or execute it if `choice.forced`.
+
+    The caller must have locked the directory. `digits` are 8 random bytes for the recovery id.
+    """
     fs = OsFileSystem(data)
     here = recover.examine(fs, part_bytes)
     copy, me = copy_of_store(here), here.properties.replica
@@ -69,7 +72,8 @@ def recover_store(
 
 
 def _is_usable(copy: LocalReplica, here: ExaminedDirectory) -> bool:
-    """The report of another copy is printed without a plan: it is still needed for --compare."""
+    """Return whether the replica has data and a vote. Any other only gets a report, for
+    --compare."""
     return bool(copy.last.index) and copy.votes(here.properties.replica)
 
 

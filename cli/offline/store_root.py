@@ -1,4 +1,4 @@
-"""The implementation of `quorate meta user reset-root`."""
+"""`quorate meta user reset-root` replaces a lost root password of the key-value store."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from raftlog.errors import CannotSave
 
 
 def leave_new_password(data: Path, ask: Callable[[str], str], *, dry_run: bool) -> None:
-    """Ask for a password, and leave its hash in a broker's locked directory."""
+    """Prompt for root's new password, and write its hash into a broker's locked data directory."""
     fs = OsFileSystem(data)
     _require_root_with_password(fs)
     if dry_run:

@@ -1,11 +1,11 @@
-"""Runs brokers as processes of this machine: for `quorate dev`, and for the workers of one machine.
+"""This package runs brokers as local processes, for `quorate dev` and for a machine's workers.
 
-`processes` starts them, `kept_process` restarts a process that ends, within the limits of
-`restarts`, and stops it at the end. No process outlives this one: each broker stops when its
-standard input, a pipe held here, closes, which also happens after `kill -9`. Processes are
-signalled by pid only. `user_command` runs the commands of `meta lock` and `queue work`, and
-`terminal` lets the latter ask questions.
+`processes` starts them. `kept_process` restarts a process that exits, within the limits of
+`restarts`, and stops it at the end. No broker outlives its supervisor: each stops when its standard
+input, a pipe held here, closes, which also happens after `kill -9`. Processes are signalled by pid
+only. `user_command` runs the commands of `meta lock` and `queue work`, and `terminal` lets those of
+`queue work` prompt the user.
 
-trio is imported by `kept_process` only: it takes a tenth of a second, and the first processes are
-started before.
+Only `kept_process` imports trio, because that takes a tenth of a second, and the first processes
+are started before.
 """

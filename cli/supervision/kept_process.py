@@ -17,18 +17,18 @@ from raftlog import system
 
 POLL_S = 0.05
 FINAL = (ExitCode.USAGE, ExitCode.PRECONDITION)
-"""Invalid settings, or a problem with the data directory: a restart does not help."""
+"""These exit codes mean invalid settings or a bad data directory, where a restart does not help."""
 
 
 class GivenUp(NamedTuple):
-    """Why a process is not restarted, and its last exit status; negative: a signal."""
+    """This is why a process is no longer restarted, with its exit code or negated signal number."""
 
     reason: str
     status: int
 
 
 class KeptProcess:
-    """A broker's process, and its successors. `run` is called once."""
+    """This keeps one process running, by restarting it when it exits. Call `run` only once."""
 
     def __init__(
         self,
@@ -42,8 +42,12 @@ class KeptProcess:
         on_change: Callable[[], None] = lambda: None,
         last_lines: Callable[[], str] = lambda: "",
     ) -> None:
-        """`policy`: None for no restarts; `hurry`: don't wait for `grace_s` any more; `on_change`
-        is called when `pid` has changed; `last_lines` is added to the report of an end."""
+        """Prepare to run the process that `start` launches.
+
+        A `policy` of None disables restarts. Setting `hurry` cuts the grace period short.
+        `on_change` is called when `pid` has changed, and the result of `last_lines` is appended to
+        the report of an exit.
+        """
         self._name = name
         self._start = start
         self._say = say
@@ -56,11 +60,11 @@ class KeptProcess:
 
     @property
     def pid(self) -> int | None:
-        """The process's id while it runs."""
+        """Return the id of the running process, or None while none runs."""
         return None if self._process is None else self._process.pid
 
     def kill(self) -> None:
-        """SIGKILL, after which it is restarted."""
+        """Kill the process with SIGKILL. `run` then restarts it, if the policy allows."""
         if self._process is not None:
             self._process.kill()
 
@@ -70,7 +74,7 @@ class KeptProcess:
             self._process.send_signal(number)
 
     async def run(self) -> GivenUp:
-        """Keep it running until cancelled, or until restarts do not help."""
+        """Keep the process running until cancelled, or return why it is no longer restarted."""
         while True:
             started = trio.current_time()
             status = await self._run_once()
@@ -87,7 +91,8 @@ class KeptProcess:
             await trio.sleep(delay_s)
 
     async def _run_once(self) -> int:
-        """Start one process and wait for its end; returns its exit status, negative: a signal."""
+        """Start the process, wait for it to exit, and return its exit code or negated signal
+        number."""
         self._process = process = self._start()
         self._on_change()
         try:
@@ -98,7 +103,7 @@ class KeptProcess:
             self._on_change()
 
     async def _stop(self, process: Popen[bytes]) -> None:
-        """SIGTERM, then SIGKILL after the grace period or when `hurry` is set."""
+        """Send SIGTERM, and then SIGKILL after the grace period or as soon as `hurry` is set."""
         assert process.stdin is not None
         with trio.CancelScope(shield=True):
             if process.poll() is None:
@@ -139,7 +144,7 @@ async def _end_of(process: Popen[bytes]) -> int:
 
 
 def how(status: int) -> str:
-    """An exit status in words."""
+    """Describe an exit status in words, such as "exit code 1" or "killed by SIGKILL"."""
     if status >= 0:
         return f"exit code {status}"
     return f"killed by {signal.Signals(-status).name}"

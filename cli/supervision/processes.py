@@ -10,11 +10,11 @@ from pathlib import Path
 from raftlog import launcher
 
 GRACE_S = 10.0
-"""Time for a broker to stop after SIGTERM, before SIGKILL."""
+"""A broker gets this long to stop after SIGTERM, before it gets SIGKILL."""
 
 
 def start_command(options: Sequence[str]) -> list[str]:
-    """The `quorate broker start` command, with this interpreter and this code."""
+    """Return a `quorate broker start` command line that uses this interpreter and this code."""
     return launcher.quorate("broker", "start", *options, "--stop-with-stdin")
 
 
@@ -24,8 +24,11 @@ def start(
     environment: Mapping[str, str] | None = None,
     inherited: Sequence[int] = (),
 ) -> subprocess.Popen[bytes]:
-    """Start a broker, which stops when its standard input is closed. `log`: its output is added to
-    this file, instead of going where this process's does. `inherited`: descriptors."""
+    """Start a broker or a service, with a pipe as its standard input. Closing the pipe stops it.
+
+    Its output is appended to `log`, or goes where this process's does if that is None. `inherited`
+    lists the file descriptors that it gets.
+    """
     if log is None:
         return _start(command, environment, None, inherited)
     with log.open("ab") as output:

@@ -1,4 +1,4 @@
-"""The restart policy: back-off for brokers that exit, and when to stop restarting them."""
+"""Decide how long to back off before a broker is restarted, and when to give up."""
 
 from __future__ import annotations
 
@@ -18,18 +18,18 @@ DELAY_MAX_S = 10.0
 
 @dataclass(slots=True)
 class RestartPolicy:
-    """The restarts of one broker. Pure: times are parameters."""
+    """This counts one broker's restarts and decides on the next. It reads no clock itself."""
 
     failed_starts_max: int = FAILED_STARTS_MAX
     restarts: int = 0
     failed_starts: int = 0
     reason: str = ""
-    """Why `died` returned None."""
+    """After `died` has returned None, this explains why the broker is not restarted."""
 
     def died(self, uptime_s: float, *, killed: bool) -> float | None:
-        """Seconds to wait before the next start, or None: don't restart it.
+        """Count an exit, and return the seconds to wait before the restart, or None to give up.
 
-        `killed`: it was ended by SIGKILL, which does not count as a failed start.
+        `killed` means that SIGKILL ended the process, which does not count as a failed start.
         """
         if uptime_s >= STABLE_S:
             self.restarts = self.failed_starts = 0

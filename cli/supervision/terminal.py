@@ -1,7 +1,8 @@
-"""Lends the terminal to commands in process groups of their own, as a shell does for its jobs.
+"""Lend the terminal to commands in process groups of their own, as a shell does for its jobs.
 
-The system stops a group that reads the terminal from the background. Only then does a command get
-it, and keeps it until it exits. So questions come one at a time, and Ctrl-C reaches no other one.
+The kernel stops a process group that reads the terminal from the background. Only then does a
+command get the terminal, which it keeps until it exits. So prompts come one at a time, and Ctrl-C
+reaches no other command.
 """
 
 from __future__ import annotations
@@ -17,14 +18,18 @@ _moving: Final = threading.Lock()
 
 
 class TerminalLoan:
-    """For one process that leads its group."""
+    """This lends the terminal on demand to one child process, which must lead its process group."""
 
     def __init__(self, process: subprocess.Popen[bytes]) -> None:
         self._process = process
         self._is_wanted = self._is_lent = False
 
     def poll(self) -> int | None:
-        """As `Popen.poll`. Also passes on to this process what Ctrl-C and Ctrl-Z have done."""
+        """Poll the child like `Popen.poll`, and lend it the terminal or take that back as needed.
+
+        While the child has the terminal, Ctrl-C and Ctrl-Z reach only the child, so they are passed
+        on to this process.
+        """
         process, stop = self._process, self._stop_signal()
         self._is_wanted |= stop in (signal.SIGTTIN, signal.SIGTTOU)
         if self._is_lent and (stop == signal.SIGTSTP or process.returncode is not None):
@@ -40,7 +45,7 @@ class TerminalLoan:
         return process.returncode
 
     def _stop_signal(self) -> int:
-        """What has stopped it since the last call, or 0."""
+        """Return the signal that has stopped the child since the last call, or 0."""
         if self._process.poll() is None:
             with suppress(ChildProcessError):
                 pid, status = os.waitpid(self._process.pid, os.WNOHANG | os.WUNTRACED)

@@ -1,7 +1,8 @@
-"""A user's command that runs under a lock, and ends with all processes that it has started.
+"""Run a user's command under a lock, and stop it and all its descendants before the lock expires.
 
-They are found as the suite finds those of a node. A process group would not do: one of its own
-would take the terminal from the command, and `timeout`, `setsid` and shells leave it.
+Descendants are found by an inherited marker, as `quorate jepsen` finds the processes of a node. A
+process group would not do: a separate group would take the terminal from the command, and
+`timeout`, `setsid` and shells leave it.
 """
 
 from __future__ import annotations
@@ -26,10 +27,11 @@ from raftlog import system
 
 TERMINATE_AT: Final = 0.2
 KILL_AT: Final = 0.05
-"""The parts of a lock's time that are left when its command gets SIGTERM and SIGKILL."""
+"""A command gets SIGTERM, and then SIGKILL, when only these shares of its lock's time are left."""
 LOOK_S: Final = 0.025
 FEW_THREADS: Final = 64
-"""With more commands than this at once, each looks less often, and waits without a descriptor."""
+"""With more threads than this, each polls its command less often, and without an exit
+descriptor."""
 _HARMLESS: Final = "CHLD CONT INFO PIPE STOP TSTP TTIN TTOU URG WINCH XFSZ"
 _BEYOND_HELP: Final = "BUS FPE ILL KILL SEGV SYS TRAP"
 _NO_PROCESS: Final = 2**31 - 1
@@ -40,7 +42,10 @@ def _new_marker() -> int:
 
 
 class ProcessMarkers:
-    """Marks commands, so that one reaper finds them if this process is killed. Threads share it."""
+    """This marks commands so that one reaper process can kill them if this process is killed.
+
+    Several threads may share an instance.
+    """
 
     def __init__(self) -> None:
         self._base = _new_marker()
@@ -51,8 +56,8 @@ class ProcessMarkers:
 
     @contextmanager
     def reaped(self) -> Iterator[int]:
-        """Give the marker for a command that is killed if the block fails, or if this process is
-        killed in it."""
+        """Yield a marker for one command, which is killed if the block raises or this process
+        dies."""
         number = _NO_PROCESS - next(self._numbers) % 2**30  # No group has it: the marker counts.
         self._tell(self._running.add, number)
         try:
@@ -69,20 +74,21 @@ class ProcessMarkers:
             self._reaper.keep(self._running)
 
     def close(self) -> None:
-        """End the reaper, and the commands that still run."""
+        """Stop the reaper, and kill the commands that still run."""
         self._reaper.close()
 
 
 @contextmanager
 def reaped_marker() -> Iterator[int]:
-    """Give the marker for a single command, as `ProcessMarkers.reaped` does."""
+    """Yield a marker for a single command, as `ProcessMarkers.reaped` does, with its own reaper."""
     with closing(ProcessMarkers()) as markers, markers.reaped() as marker:
         yield marker
 
 
 @contextmanager
 def on_ending_signals(callback: Callable[[int], None]) -> Iterator[None]:
-    """Catch the signals that would end this process. What `nohup` ignores stays ignored."""
+    """Call `callback` for signals that would terminate this process. What `nohup` ignores stays
+    so."""
     others = {getattr(signal, f"SIG{name}", 0) for name in f"{_HARMLESS} {_BEYOND_HELP}".split()}
     with ExitStack() as stack:
         for number in signal.valid_signals() - others:
@@ -94,8 +100,12 @@ def on_ending_signals(callback: Callable[[int], None]) -> Iterator[None]:
 
 
 class UserCommand:
-    """One thread calls `is_over` or `wait`, which send the signals. What a command leaves running
-    when it exits by itself is left alone: its job may be to start a service."""
+    """This runs a user's command, and stops it on request or before its lock expires.
+
+    One thread must keep calling `is_over` or `wait`, which send the signals. Processes that a
+    command leaves running when it exits by itself are left alone, since its job may be to start a
+    service.
+    """
 
     def __init__(
         self,
@@ -107,9 +117,12 @@ class UserCommand:
         is_urgent: Callable[[], bool] = lambda: False,
         **options: Any,
     ) -> None:
-        """Starts it, with the `options` of Popen; raises OSError. `lock_left` is the part of the
-        lock's time that is left. `grace_s` is the time until SIGKILL. While the lock holds and
-        nothing `is_urgent`, it only begins when the command itself has exited."""
+        """Start the command, passing `options` to Popen. Raises OSError if it cannot be started.
+
+        `lock_left` returns the share of the lock's time that is left. `grace_s` is the time between
+        SIGTERM and SIGKILL. While the lock holds and `is_urgent` is false, that time only begins
+        when the command itself has exited.
+        """
         self._lock_left = lock_left
         self._should_stop = should_stop
         self._grace_s = grace_s
@@ -126,11 +139,16 @@ class UserCommand:
         self.has_lost_lock = False
 
     def is_over(self) -> bool:
-        """Whether it has exited; if it has to stop, with all its children."""
+        """Send any signal that is due, and return whether the command has finished.
+
+        A command that had to be stopped has only finished when all its descendants have exited too.
+        """
         code, now_s = self._poll(), time.monotonic()
         should_stop = self._should_stop() or (code or 0) < 0 or self.has_lost_lock
         if code is not None and (not should_stop or self._tree.state() == "down"):
             return True
+        # The command must be dead before its lock expires and somebody else acquires it. With a
+        # lock of 10 s that is not renewed, it gets SIGTERM after 8 s, and SIGKILL by 9.5 s.
         left = self._lock_left()
         self.has_lost_lock |= left <= TERMINATE_AT
         if left <= KILL_AT or now_s >= self._kill_at_s:
@@ -144,7 +162,8 @@ class UserCommand:
         return False
 
     def wait(self) -> int:
-        """Its exit code, or the negative number of a signal."""
+        """Wait until the command has finished, and return its exit code or negated signal
+        number."""
         while not self.is_over():
             self._pause()
         return self.process.wait()

@@ -1,7 +1,7 @@
-"""The machine's admin port: /metrics, /livez, /readyz and /can-stop of all its workers together.
+"""The machine's admin port serves /metrics, /livez, /readyz and /can-stop for all its workers.
 
-Every worker has a port of its own on loopback. All are asked at the same time, and none is waited
-for longer than WORKER_S, which is less than Prometheus' usual time-out.
+Every worker has an admin port of its own on loopback. All are queried at once, with the timeout
+`WORKER_S`, which is shorter than Prometheus's usual one.
 """
 
 from __future__ import annotations
@@ -31,13 +31,13 @@ LABEL = "broker"
 
 
 class MachineEndpoints:
-    """Answers requests to the machine's admin port."""
+    """This serves the machine's admin port by combining the responses of its workers."""
 
     def __init__(self, workers: Sequence[BrokerWorker]) -> None:
         self._workers = workers
 
     async def answer(self, request: http.HttpRequest) -> AdminResponse:
-        """The response to a GET."""
+        """Return the response to a GET request on the machine's admin port."""
         if request.path == "/livez":
             return text_answer(200, "alive\n")  # the supervisor restarts workers that hang
         if request.path == "/readyz":
@@ -53,7 +53,7 @@ class MachineEndpoints:
         return text_answer(404, f"there are {', '.join(PATHS)}, {stopping.PATH}\n")
 
     async def _can_stop(self, request: http.HttpRequest) -> AdminResponse:
-        """The workers stop together, so one of them answers for all."""
+        """Forward `/can-stop` to one worker, which answers for all, since they stop together."""
         others = [f"{stopping.WORKER}={worker.node}" for worker in self._workers]
         path = f"{stopping.PATH}?{'&'.join(filter(None, [request.query, *others]))}"
         kind = http.JSON if http.JSON in request.accept else http.PLAIN
@@ -75,7 +75,7 @@ class MachineEndpoints:
         return AdminResponse(200, kind, merged(own, pages, openmetrics=openmetrics))
 
     async def _reasons(self) -> list[str]:
-        """Why clients should not be sent to this machine."""
+        """Return the reasons why workers of this machine are not ready for clients."""
         pages = await self._ask_all("/readyz", http.JSON)
         reasons = []
         for worker in self._workers:
@@ -89,8 +89,7 @@ class MachineEndpoints:
         return reasons
 
     async def _ask_all(self, path: str, accept: str) -> dict[int, bytes]:
-        """The bodies of the workers' responses, by node id; without those that did not answer in
-        time."""
+        """GET a path from all workers, and return the bodies that arrive in time, by node id."""
         bodies: dict[int, bytes] = {}
 
         async def ask(worker: BrokerWorker) -> None:
@@ -106,11 +105,11 @@ class MachineEndpoints:
 
 
 def merged(own: Iterable[str], pages: Mapping[int, bytes], *, openmetrics: bool) -> Iterator[bytes]:
-    """The page in pieces: the lines `own`, and the brokers' metrics, by node id, each sample
-    labelled with its broker.
+    """Yield one metrics page in pieces: the lines `own`, then all workers' samples with their
+    label.
 
-    Prometheus wants all samples of a metric together, below its type. So the pages are taken apart,
-    and the samples of all brokers are put together by metric.
+    `pages` has each worker's page by node id. Prometheus requires all samples of a metric together,
+    below its type. So the pages are taken apart, and the samples are regrouped by metric.
     """
     texts: dict[str, list[str]] = {}
     for node, page in pages.items():
@@ -143,7 +142,7 @@ async def get(
     timeout_s: float = WORKER_S,
     tls: ssl.SSLContext | None = None,
 ) -> bytes:
-    """The body of a complete response, whatever its status; empty if there is none in time."""
+    """GET a path from an admin port, and return the body whatever the status, or b"" on failure."""
     response = await _respond(address, path, accept, timeout_s, tls)
     return b"" if response is None else response.body
 

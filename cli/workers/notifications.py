@@ -1,7 +1,6 @@
-"""What workers report to their supervisor: they serve clients, or their event loop runs.
+"""Workers notify their supervisor that they are ready for clients, and that their event loop runs.
 
-They use the protocol of sd_notify(3), as they would under systemd (`partitions.server.host
-.systemd`).
+They use the protocol of sd_notify(3), as under systemd (`partitions.server.host.systemd`).
 """
 
 from __future__ import annotations
@@ -19,12 +18,12 @@ CHECKS_MAX = 3
 
 
 class NotificationSocket:
-    """The socket of NOTIFY_SOCKET for all workers."""
+    """This is the socket to which all workers send their notifications."""
 
     def __init__(self) -> None:
         self._socket = system.NotifySocket()
         self.name = self._socket.name
-        """The value of NOTIFY_SOCKET."""
+        """Workers get this address in the variable NOTIFY_SOCKET."""
 
     async def run(self, receive: Callable[[int, list[str]], None]) -> None:
         """Call `receive` with the sender's process id and the lines of each message."""
@@ -47,15 +46,16 @@ class WorkerWatchdog:
         self._silent_checks: int | None = None
 
     def pinged(self) -> None:
-        """The worker's event loop runs."""
+        """Record a watchdog ping, which shows that the worker's event loop runs."""
         self._silent_checks = 0
 
     def restarted(self) -> None:
-        """There is a new process; it is not watched before its first ping."""
+        """Record that the worker has a new process, which is not watched before its first ping."""
         self._silent_checks = None
 
     def hangs(self) -> bool:
-        """To be called at every check: was the worker silent for too many of them?"""
+        """Count one periodic check, and return whether the worker was silent for too many in a
+        row."""
         if self._silent_checks is None:
             return False
         self._silent_checks += 1

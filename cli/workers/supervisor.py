@@ -30,13 +30,14 @@ from raftlog.host.peer_listener import listen
 log = structlog.get_logger()
 
 WATCHDOG_S = 30.0
-"""A worker whose event loop is silent for this long is killed, unless systemd has another value."""
+"""A worker whose event loop is silent for this long is killed, unless WATCHDOG_USEC overrides
+it."""
 FAILED_STARTS_MAX = 10
 _VARIABLES = ("NOTIFY_SOCKET", "WATCHDOG_USEC", "WATCHDOG_PID")
 
 
 class WorkerSupervisor:
-    """The workers' processes. `run` is called once."""
+    """This starts, restarts and stops the worker processes of a machine. Call `run` only once."""
 
     def __init__(
         self,
@@ -55,7 +56,8 @@ class WorkerSupervisor:
         self._ready = False
 
     async def run(self) -> None:
-        """Run until SIGTERM or SIGINT. Fails when no worker is left."""
+        """Run the workers until SIGTERM or SIGINT. Raises Failed if every worker has been given
+        up."""
         reactor, page = TrioReactor(), None
         if self._admin is not None:
             page = await unless_stopped(partial(self._page, self._admin, Complaints(reactor)))
@@ -85,7 +87,8 @@ class WorkerSupervisor:
         return AdminPort(sock, MachineEndpoints(self._workers).answer, lines)
 
     def _failure_type(self) -> type[Failed]:
-        """One that keeps systemd from restarting all, if that would not help any of them."""
+        """Return the exception type, whose exit code keeps systemd from a restart that cannot
+        help."""
         codes = {worker.last_status for worker in self._workers}
         if not codes <= set(FINAL):
             return Failed
@@ -138,7 +141,7 @@ class WorkerSupervisor:
                 self._tell()
 
     def _tell(self) -> None:
-        """Report to systemd how many workers serve; and once, that all do."""
+        """Report to systemd how many workers are serving and, once, that the service is ready."""
         if self._scope.cancel_called:
             return  # it knows that they are stopping
         serving = sum(worker.serves for worker in self._workers)

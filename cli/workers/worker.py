@@ -1,4 +1,4 @@
-"""One broker of this machine: its settings, its command and the state of its process."""
+"""A worker is one of several brokers that one service runs on this machine."""
 
 from __future__ import annotations
 
@@ -17,10 +17,11 @@ from raftlog.errors import Misconfigured
 
 
 class BrokerWorker:
-    """One broker of this machine."""
+    """This holds one worker's identity, its command line and the state of its process."""
 
     def __init__(self, settings: Mapping[str, str], options: Sequence[str]) -> None:
-        """`settings`: those to override; `options`: further ones of `quorate broker start`."""
+        """`settings` override the machine's, and `options` are passed on to
+        `quorate broker start`."""
         self.node = int(settings["node.id"])
         self.directory = settings["log.dirs"]
         admin = settings.get("admin.listener")
@@ -31,18 +32,18 @@ class BrokerWorker:
         self.starts = 0
         self.serves = False
         self.given_up = ""
-        """Why it is not restarted any more."""
+        """This is why the worker is no longer restarted, or empty while it still is."""
         self.last_status = 0
         self.watchdog = WorkerWatchdog()
 
     @property
     def pid(self) -> int | None:
-        """Its process id while it runs."""
+        """Return the id of the worker's process, or None while none runs."""
         return None if self.process is None else self.process.pid
 
 
 def make_workers(settings: BrokerSettings, options: Sequence[str]) -> tuple[BrokerWorker, ...]:
-    """The workers of these settings. Fails if a directory is not formatted, or in
+    """Return the workers for these settings. Raises Failed if a directory is unformatted or in
     use."""
     workers = tuple(
         [
@@ -67,6 +68,6 @@ def make_workers(settings: BrokerSettings, options: Sequence[str]) -> tuple[Brok
 
 
 def _flags(settings: BrokerSettings) -> dict[str, str]:
-    """The settings that were given on the command line."""
+    """Return the settings that were given on the command line."""
     given = settings.static.items()
     return {name: text for name, text in given if settings.origins[name].location == "flag"}

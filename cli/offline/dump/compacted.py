@@ -1,4 +1,4 @@
-"""A partition's compacted files, and the indexes beside them."""
+"""Dump a partition's compacted segments and their indexes."""
 
 from __future__ import annotations
 
@@ -23,8 +23,11 @@ def lines(
     records: bool,
     schema: RecordCodec | None,
 ) -> Iterator[DumpLine]:
-    """A line for the file, and its batches. If the partition does not use it, as after a compaction
-    that was interrupted, its content need not be valid."""
+    """Yield the dump of a compacted segment with its batches, or of its index.
+
+    A file that the manifest does not list, as after an interrupted compaction, need not be valid
+    and is not read.
+    """
     directory, _, last = name.rpartition("/")
     used = _used(fs, directory).get(last)
     compaction = generation_of(last)
@@ -52,7 +55,8 @@ def lines(
 
 
 def _used(fs: ReadOnlyFileSystem, directory: str) -> dict[str, CompactedSegment]:
-    """The compacted files that the partition's manifest lists, by their names and indexes'."""
+    """Map the file names of the manifest's compacted segments and their indexes to those
+    segments."""
     try:
         file = fs.open(f"{directory}/{MANIFEST_NAME}")
     except OSError:

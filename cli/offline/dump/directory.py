@@ -44,19 +44,20 @@ SEGMENT, SIDE, PRODUCERS = ".log", ".raft", ".producers"
 
 
 class DumpSelection(NamedTuple):
-    """The selection of files and details to show."""
+    """This selects the files and the details that a dump shows."""
 
     records: bool = False
     areas: Sequence[str] = AREAS
     partitions: Sequence[PartitionSelection] = ()
-    """The selected partitions; empty: all."""
+    """Only these partitions are dumped. If empty, all are."""
 
 
 NO_ROOT = RecoveredState(None, None)
 
 
 def dump(path: Path, root: Root | None, question: DumpSelection) -> Iterator[DumpLine]:
-    """The lines of all files at or below `path`, by name. OSError only for `path` itself."""
+    """Yield the dump of all files at or below `path`, by name. Only `path` itself raises
+    OSError."""
     top = path if path.is_dir() else path.parent
     base = root.path if root is not None else top
     fs = ReadOnlyFileSystem(base)
@@ -70,7 +71,7 @@ def dump(path: Path, root: Root | None, question: DumpSelection) -> Iterator[Dum
 
 
 def _order(path: Path) -> list[tuple[int, str]]:
-    """A sort key: by name, with numbers in it by value."""
+    """Return a key that sorts paths by name, and numbers within names by value."""
     parts = re.split(r"(\d+)", str(path))
     return [(int(part) if part.isdigit() else -1, part) for part in parts]
 
@@ -103,7 +104,8 @@ def _wanted(name: str, question: DumpSelection) -> bool:
 def file_lines(
     fs: ReadOnlyFileSystem, name: str, trust: RecoveredState, question: DumpSelection
 ) -> Iterator[DumpLine]:
-    """The lines of one file: one for itself, then its content. Unreadable content is damage."""
+    """Yield a line for one file, followed by its content. Unreadable content is reported as
+    damage."""
     try:
         file = fs.open(name)
     except OSError as error:
@@ -155,7 +157,7 @@ def _content(
 
 
 def _state_group(directory: str) -> int:
-    """The group of a log directory that is not a partition's."""
+    """Return the Raft group of a directory that is not a partition's: the store or the metadata."""
     of_store = directory.rpartition("/")[2] == STATE_DIRECTORIES[STORE_GROUP]
     return STORE_GROUP if of_store else METADATA_GROUP
 
@@ -166,13 +168,13 @@ def _group(directory: str) -> int | None:
 
 
 def _schema(directory: str) -> RecordCodec | None:
-    """Of the records of an internal topic."""
+    """Return the record codec if the directory belongs to an internal topic, and otherwise None."""
     found = _PARTITION.fullmatch(directory.rpartition("/")[2])
     return None if found is None else SCHEMAS.get(found[2])
 
 
 def _small(fs: ReadOnlyFileSystem, name: str, file: ReadOnlyFile, last: str) -> Iterator[DumpLine]:
-    """Files that are read as a whole."""
+    """Dump a small file that is read as a whole. Files of unknown kinds yield nothing."""
     reader = _READERS.get(last) or (_producers if last.endswith(PRODUCERS) else None)
     if reader is None:
         return

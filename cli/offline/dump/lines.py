@@ -1,4 +1,4 @@
-"""A line of a dump, as text and as JSON."""
+"""Define one line of `quorate log dump`, and format it as text or JSON."""
 
 from __future__ import annotations
 
@@ -10,27 +10,27 @@ from enum import Enum
 from typing import Any, NamedTuple
 
 TEXT_MAX = 200
-"""Maximum characters of one value in text; JSON has the full value."""
+"""Text output truncates a value to this many characters. JSON has the full value."""
 
 
 class DumpLine(NamedTuple):
-    """The content at one position of a file."""
+    """A dump line describes what was found at one position of a file."""
 
     file: str
     at: int | None
-    """Position in bytes; None: the whole file."""
+    """This is the position in the file in bytes, or None if the line is about the whole file."""
     what: str
     facts: Mapping[str, Any]
     damage: str | None = None
-    """The kind of damage; None if it is valid."""
+    """This describes the damage at this position, or is None if there is none."""
 
     def document(self) -> dict[str, Any]:
-        """The line as a JSON object."""
+        """Return the line as a JSON object."""
         found = {"file": self.file, "at": self.at, "what": self.what, **self.facts}
         return {**found, "damage": self.damage}
 
     def text(self) -> str:
-        """The line as text, indented below that of its file."""
+        """Return the line as text, indented to stand below its file's name."""
         facts = " ".join(f"{key}={_shown(value)}" for key, value in self.facts.items())
         position = "" if self.at is None else str(self.at)
         said = f"{position:>10}  {self.what:<10}  {facts}".rstrip()
@@ -38,7 +38,7 @@ class DumpLine(NamedTuple):
 
 
 def plain(value: Any) -> Any:
-    """A value in JSON's types: bytes in hexadecimal, records by their fields."""
+    """Convert a value to JSON's types: bytes become hexadecimal, and structures become objects."""
     if isinstance(value, Enum):
         return value.name
     if isinstance(value, bytes):
@@ -55,7 +55,7 @@ def plain(value: Any) -> Any:
 
 
 def content(data: bytes | None) -> Any:
-    """A client's bytes: text when they are UTF-8, else {"base64": ...}, as in `quorate consume`."""
+    """Return a client's bytes as UTF-8 text, or else as {"base64": ...}, like `quorate consume`."""
     if data is None:
         return None
     try:

@@ -1,4 +1,4 @@
-"""The files of the metadata group and of the store: entries, and the snapshot.
+"""Dump the Raft log entries and the snapshot of the metadata group or of the key-value store.
 
 Payloads are only decoded for the metadata group.
 """
@@ -30,8 +30,10 @@ from raftlog.types import METADATA_GROUP, EntryKind
 def entries(
     name: str, file: ReadOnlyFile, first: int, trusted: int, group: int, records: bool
 ) -> Iterator[DumpLine]:
-    """Every entry of a segment that begins with entry `first`; those up to `trusted` must be
-    valid."""
+    """Yield every entry of a log file that begins at index `first`.
+
+    An invalid entry is damage up to index `trusted`. Beyond that it may be a harmless torn write.
+    """
     size, position, index = file.size(), SEGMENT_HEADER_BYTES, first
     if not segment_header_is_valid(file.pread(SEGMENT_HEADER_BYTES, 0), first):
         yield _wrong(name, 0, size, first <= trusted, f"its header is not that of segment {first}")
@@ -77,7 +79,7 @@ def _entry(
 
 
 def record_lines(name: str, at: int | None, found: Iterable[Any]) -> Iterator[DumpLine]:
-    """A line per metadata record."""
+    """Yield a dump line for each metadata record."""
     for record in found:
         yield DumpLine(name, at, "record", {"type": type(record).__name__, **plain(record)})
 
@@ -85,7 +87,8 @@ def record_lines(name: str, at: int | None, found: Iterable[Any]) -> Iterator[Du
 def snapshot(
     fs: ReadOnlyFileSystem, directory: str, group: int, records: bool
 ) -> Iterator[DumpLine]:
-    """The file `snapshot` of the directory."""
+    """Yield the dump of a directory's Raft snapshot, with its metadata records if `records` is
+    set."""
     name = f"{directory}/snapshot".removeprefix("/")
     try:
         reader = SnapshotReader(fs, directory)

@@ -1,4 +1,4 @@
-"""A read-only file system."""
+"""This file system can only read, so that a dump cannot change a broker's directory."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from raftlog.types import Buffer
 
 
 class ReadOnlyFile:
-    """Implements `raftlog.seams.File`; writes raise OSError."""
+    """This implements `raftlog.seams.File` for reading. Every write raises OSError."""
 
     def __init__(self, path: Path) -> None:
         # Non-blocking, in case the path is a named pipe.
@@ -23,7 +23,7 @@ class ReadOnlyFile:
             raise OSError(errno.EINVAL, "not a regular file", str(path))
 
     def pread(self, length: int, offset: int) -> bytes:
-        """Up to `length` bytes; fewer only at the end of the file."""
+        """Read `length` bytes at `offset`, or fewer only at the end of the file."""
         pieces, missing = [], length
         while missing and (piece := os.pread(self._fd, missing, offset + length - missing)):
             pieces.append(piece)
@@ -33,7 +33,7 @@ class ReadOnlyFile:
     pread_nowait = pread_once = pread
 
     def size(self) -> int:
-        """Length in bytes."""
+        """Return the file's size in bytes."""
         return os.fstat(self._fd).st_size
 
     def close(self) -> None:
@@ -53,7 +53,7 @@ class ReadOnlyFile:
 
 
 class ReadOnlyFileSystem:
-    """The tree below `root`, which must be there; implements `raftlog.seams.FileSystem`."""
+    """This implements `raftlog.seams.FileSystem` for reading the existing tree below `root`."""
 
     def __init__(self, root: Path) -> None:
         self.root = root
@@ -65,23 +65,23 @@ class ReadOnlyFileSystem:
     try_open = open
 
     def exists(self, path: str) -> bool:
-        """True for a file or a directory."""
+        """Return whether a file or a directory exists at the path."""
         return (self.root / path).exists()
 
     def modified_ms(self, path: str) -> int:
-        """The time of the last write to a file, in milliseconds since 1970."""
+        """Return the time of the last write to a file, in milliseconds since 1970."""
         return (self.root / path).stat().st_mtime_ns // 1_000_000
 
     def listdir(self, path: str) -> list[str]:
-        """Names in the directory, sorted."""
+        """Return the sorted names in a directory."""
         return sorted(os.listdir(self.root / path))
 
     def free_bytes(self) -> int:
-        """0, as if the disk were full, because nothing may be written."""
+        """Return 0, as if the disk were full, because nothing may be written."""
         return 0
 
     def total_bytes(self) -> int:
-        """0: no reader uses it."""
+        """Return 0, because no reader needs the size of the disk."""
         return 0
 
     def mkdir(self, path: str) -> None:

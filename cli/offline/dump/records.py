@@ -1,4 +1,4 @@
-"""The content of a batch: records, those of internal topics decoded, and transactions' markers."""
+"""Dump the records and transaction markers in a batch, and decode those of internal topics."""
 
 from __future__ import annotations
 
@@ -24,11 +24,12 @@ SCHEMAS: Mapping[str, RecordCodec] = MappingProxyType(
         SHARE_GROUP_STATE: share_groups,
     }
 )
-"""By topic."""
+"""This maps each internal topic to the codec of its records."""
 
 
 def marker_lines(name: str, position: int, data: bytes, header: BatchHeader) -> Iterator[DumpLine]:
-    """The marker in a control batch. Other control records are skipped, as by consumers."""
+    """Yield the transaction marker in a control batch. Like consumers, skip other control
+    records."""
     try:
         marker = parse_end_txn_marker(data)
     except KafkaError as error:
@@ -48,7 +49,8 @@ def marker_lines(name: str, position: int, data: bytes, header: BatchHeader) -> 
 def record_lines(
     name: str, position: int, data: bytes, schema: RecordCodec | None
 ) -> Iterator[DumpLine]:
-    """Every record of a client's batch. `schema` decodes keys and values."""
+    """Yield every record of a data batch. `schema` decodes the keys and values of an internal
+    topic."""
     try:
         for record in iter_records(data):
             facts = {
@@ -63,7 +65,8 @@ def record_lines(
 
 
 def _content(record: Record, schema: RecordCodec | None) -> dict[str, Any]:
-    """Key and value; as they are if a newer release wrote them."""
+    """Return a record's key and value, undecoded if there is no codec or a newer release wrote
+    them."""
     change = None
     if schema is not None:
         try:
@@ -76,7 +79,8 @@ def _content(record: Record, schema: RecordCodec | None) -> dict[str, Any]:
 
 
 def time_text(milliseconds: int) -> str | None:
-    """UTC; the number itself when no calendar has it."""
+    """Format a timestamp in UTC. Return None if it is negative, and the number if it is too
+    large."""
     if milliseconds < 0:
         return None
     try:

@@ -1,4 +1,5 @@
-"""A partition's `.log` and `.raft` files: verified batches, and the sidecar's records."""
+"""Dump and verify the batches in a segment's `.log` file, and the records in its `.raft`
+sidecar."""
 
 from __future__ import annotations
 
@@ -22,7 +23,7 @@ from raftlog.errors import CorruptLog
 from raftlog.types import EntryKind
 
 BATCH_BYTES_MAX = 256 * 1024 * 1024
-"""A larger length is treated as damage, and not read into memory."""
+"""A batch that claims to be longer is treated as damage, and not read into memory."""
 UNSETTLED = "unsettled"
 
 
@@ -36,11 +37,11 @@ def batches(
     schema: RecordCodec | None = None,
     gaps_end: int = 0,
 ) -> Iterator[DumpLine]:
-    """Every batch of a segment whose first `durable` bytes must be valid, and every marker. In a
-    compacted file, offsets below its end, `gaps_end`, may be missing.
+    """Yield every batch and marker of a segment whose first `durable` bytes must be valid.
 
-    Continues after a batch with a wrong checksum, if its length is plausible. `schema` decodes the
-    records of an internal topic.
+    In a compacted file, offsets below its end, `gaps_end`, may be missing. The dump continues after
+    a batch with a wrong checksum, if its length is plausible. `schema` decodes the records of an
+    internal topic.
     """
     position, size, expected = 0, file.size(), base
     while position < size:
@@ -64,19 +65,21 @@ def batches(
             yield from record_lines(name, position, data, schema)
         position += header.size
         expected = header.next_offset
+    # A `durable` of 2**63 means "to the end of the file", so no size is too short for it.
     if size < durable < 2**63:
         yield DumpLine(name, size, "end", {}, f"{durable} bytes had been durable: it was cut short")
 
 
 def wrong(name: str, position: int, size: int, durable: int, why: str) -> DumpLine:
-    """A line for invalid bytes from `position` on."""
+    """Report invalid bytes from `position` on: as damage below `durable`, and otherwise as
+    unsettled."""
     if position >= durable:
         return DumpLine(name, position, UNSETTLED, {"bytes": size - position, "why": why})
     return DumpLine(name, position, "bytes", {"bytes": size - position}, why)
 
 
 def _header(file: ReadOnlyFile, position: int, size: int) -> BatchHeader | None:
-    """The batch header at `position`; None if it is impossible in a file of `size` bytes."""
+    """Read the batch header at `position`, or return None if it cannot be valid in this file."""
     raw = file.pread(HEADER_BYTES, position)
     if len(raw) < HEADER_BYTES:
         return None
@@ -95,7 +98,7 @@ def _verdict(data: bytes, header: BatchHeader, expected: int) -> str | None:
 
 
 def facts_of(header: BatchHeader) -> dict[str, Any]:
-    """The fields of a batch's header."""
+    """Return the fields of a batch's header, under the names that the dump shows."""
     idempotent = header.producer_id >= 0
     kinds = [("transactional", header.transactional), ("control", header.control)]
     return {
@@ -123,7 +126,7 @@ def _codec(number: int) -> str:
 
 
 def sidecar_lines(name: str, data: bytes, base: int, durable: int) -> Iterator[DumpLine]:
-    """Every record of a `.raft` file."""
+    """Yield every record of a segment's `.raft` file, whose first `durable` bytes must be valid."""
     position, size = len(sidecar.MAGIC), len(data)
     if data[:position] != sidecar.MAGIC:
         yield wrong(name, 0, size, durable, "it does not begin as a sidecar must")
@@ -155,7 +158,10 @@ def _sidecar_facts(record: sidecar.Record) -> dict[str, Any]:
 
 
 def catalog_lines(name: str, data: bytes) -> Iterator[DumpLine]:
-    """Every row of a catalog. Other bytes do no harm: a start reads the sidecars instead."""
+    """Yield every row of a partition's catalog of segments.
+
+    Invalid bytes are not damage, because a starting broker then reads the sidecars instead.
+    """
     position = 0
     for start, frame in [*catalog.frames(data), (len(data), b"")]:
         if position < start:
@@ -170,7 +176,7 @@ def catalog_lines(name: str, data: bytes) -> Iterator[DumpLine]:
 
 
 def zero_body(kind: EntryKind, payload: bytes) -> Any:
-    """The decoded payload of an entry without offsets."""
+    """Decode the payload of a Raft entry that has no offsets, such as a configuration or a trim."""
     if kind is EntryKind.CONFIG:
         return _configuration(payload)
     if kind is EntryKind.CONTROL:

@@ -25,30 +25,33 @@ EVERYTHING = 2**63
 
 
 class RecoveredState:
-    """The result of the recovery. `known` is False when the write-ahead log cannot be read.
+    """This tells how much of each Raft group's files must be valid, according to the write-ahead
+    log.
 
-    Then all bytes count as durable: reporting a torn write as damage is better than the opposite.
+    `known` is False if the write-ahead log cannot be read. Then all bytes count as durable, because
+    reporting a torn write as damage is better than the opposite.
     """
 
     def __init__(self, groups: dict[int, RecoveredGroup] | None, damage: str | None) -> None:
         self.groups = groups or {}
         self.known = groups is not None
         self.damage = damage
-        """Why a broker would refuse to start with this write-ahead log."""
+        """This is why a broker would refuse to start with this write-ahead log, or None."""
         self.lost: dict[int, str] = {}
-        """Groups that lack batches which the write-ahead log refers to, with the reason."""
+        """This maps each Raft group that lacks batches which the write-ahead log refers to, to the
+        reason."""
 
     def index(self, group: int) -> int:
-        """The last entry up to which the group's own files must be valid."""
+        """Return the last Raft index up to which a group's own files must be valid."""
         if not self.known:
             return EVERYTHING
         found = self.groups.get(group)
         return found.trusted if found is not None and not found.offline else 0
 
     def sizes(self, group: int, base: int) -> tuple[int, int]:
-        """(bytes of the segment with this base offset, bytes of its sidecar) that must be valid.
+        """Return how many bytes of the segment at offset `base`, and of its sidecar, must be valid.
 
-        EVERYTHING: to the end of the file.
+        `EVERYTHING` means up to the end of the file.
         """
         if not self.known:
             return EVERYTHING, EVERYTHING
@@ -59,13 +62,16 @@ class RecoveredState:
             detail = decode_detail(found.checkpoint.detail)
         except CorruptLog:
             return 0, 0
+        # The checkpoint names the segment that was active, and its synced sizes. Earlier segments
+        # were synced completely, and later ones not at all.
         if base != detail.base:
             return (EVERYTHING, EVERYTHING) if base < detail.base else (0, 0)
+        # If the log was truncated below the checkpoint, the segment may rightly be shorter now.
         cut = found.trusted < found.checkpoint.position.index
         return (0 if cut else detail.size), detail.side_size
 
     def lines(self) -> Iterator[DumpLine]:
-        """A line for the write-ahead log, and one per group."""
+        """Yield the write-ahead log's damage, if any, and a line with each Raft group's state."""
         if self.damage is not None:
             yield DumpLine(WAL, None, "verdict", {}, self.damage)
         for group, found in sorted(self.groups.items()):
@@ -84,7 +90,7 @@ class RecoveredState:
 
 
 def name_of(group: int, creation: bytes) -> str:
-    """A group's name for people."""
+    """Return a Raft group's readable name, such as `topic:partition`, or "?" if it is unknown."""
     if group in STATE_DIRECTORIES:
         return STATE_DIRECTORIES[group]
     try:
@@ -95,7 +101,7 @@ def name_of(group: int, creation: bytes) -> str:
 
 
 class Root(NamedTuple):
-    """A broker's directory."""
+    """This is a broker's data directory, with the result of recovering it in memory."""
 
     path: Path
     fs: ReadOnlyFileSystem
@@ -103,7 +109,7 @@ class Root(NamedTuple):
 
 
 def root_of(path: Path) -> Root | None:
-    """The formatted directory that is or contains `path`; None if there is none."""
+    """Return the data directory that is or contains `path`, or None if there is none."""
     path = path.resolve()
     for above in (path, *path.parents):
         if (above / FILE_NAME).exists() or (above / f"{WAL}.used").exists():

@@ -1,4 +1,5 @@
-"""The write-ahead log's segments: group commits, and the entries and state of groups in them."""
+"""Dump the write-ahead log's segments: their group commits, and the Raft entries and state
+within."""
 
 from __future__ import annotations
 
@@ -51,7 +52,8 @@ def segment(name: str, file: ReadOnlyFile, *, records: bool) -> Iterator[DumpLin
 
 
 def _payload(name: str, file: ReadOnlyFile, row: ScannedRow) -> Iterator[DumpLine]:
-    """The decoded payload of an entry: metadata records, a batch's header, or where it is."""
+    """Yield an entry's payload: metadata records, a batch's header, or the location it refers
+    to."""
     if row.kind == RecordKind.REFERENCE:
         position, length, _, path = decode_reference(file.pread(row.length, row.position))
         missing = {FLAG_TORN: "torn", FLAG_LOST: "lost"}.get(row.flags)

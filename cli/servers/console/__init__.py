@@ -1,12 +1,17 @@
-"""The console: pages about a cluster, served by a process that is one of its clients.
+"""The console serves web pages about a cluster, from a process that is one of its clients.
 
-A view (`views`) is a function from a `visit` to data, which is sent as JSON or given to its
-template. `routes` declares views. `app` stands before all of them: it finds the `sessions`, refuses
-what is forged or forbidden, and turns errors into pages. Each user has one of the `accounts`, with
-clients, a `cache`, and the `health` of the cluster. Only `metrics` and their `history` are common
-to all users, and a visit filters them by the user's permissions.
+- `app` receives every request. It finds the browser's session (`sessions`, `login`), rejects forged
+  or forbidden requests (`guards`), calls a view, and turns errors into pages.
+- `views` has a function for each page and action, declared with `routes`. A view takes a `visit`,
+  which is one request, and returns data. `rendering` sends that data as JSON, or fills one of the
+  `templates`, which use the files in `static`.
+- `accounts` holds each user's Kafka clients, `cache` of responses, and view of the cluster's
+  `health` and `elections`. `advice` sums the health up in a sentence.
+- `site` holds the state of the whole console. Of the cluster's data, only `metrics` and their
+  `history` are common to all users, and a visit filters them by the user's permissions.
+- `records` searches, decodes and produces records. `paging` splits lists, and `plots` draws charts.
 
-Rules: the console has no login of its own. Templates escape everything, and have no inline script
-or style. Pages ask again instead of being told, because a browser has only six connections for all
-its tabs. Nothing but the metrics is read while no page is open.
+The console has no credentials of its own. Templates escape everything, and have no inline script or
+style. Pages poll instead of holding a connection for updates, because a browser has only six
+connections for all its tabs. While no page is open, the console reads nothing but the metrics.
 """

@@ -1,4 +1,4 @@
-"""What the tabs of one user share: connections to the brokers, and their recent answers."""
+"""All browser tabs of one user share connections to the brokers, and a cache of responses."""
 
 from __future__ import annotations
 
@@ -29,11 +29,16 @@ from partitions.tools.target import Target, step_s
 T = TypeVar("T")
 R = TypeVar("R", bound=wire.Response)
 PAGE_RETRY: Final = RetryPolicy(0.3)
-"""A page rather says what is missing: it asks again soon."""
+"""Requests for a page retry only briefly. The page reports what is missing, and soon polls
+again."""
 
 
 class ConsoleAccount:
-    """Pages and actions have a client each, because a change may keep its connection for long."""
+    """An account holds one user's Kafka clients, cached responses and view of the cluster's health.
+
+    Pages use `reader` and actions use `writer`, because a change may occupy its connection for
+    long.
+    """
 
     def __init__(
         self, user: WebUser, target: Target, nursery: trio.Nursery, patience_s: float
@@ -47,25 +52,28 @@ class ConsoleAccount:
         self.watch = HealthWatch(asking, nursery, self._answered, patience_s)
         self.elections = Elections()
         self.topics, self.groups = set[str](), frozenset[str]()
-        """Those that the user was last known to be allowed to describe."""
+        """These are the topics and groups that the user was last known to be allowed to
+        describe."""
         self.used_s = user.network.now_s()
 
     def new_client(self, retry: RetryPolicy | None = None) -> Client:
-        """A client that fails at once for brokers that are known to be down."""
+        """Create a client that fails at once for brokers that are known to be down."""
         target = self._target
         return Client(self._network, target.bootstrap, timeout_s=target.timeout_s, retry=retry)
 
     def forget(self) -> None:
-        """Ask the brokers again for everything."""
+        """Invalidate the cached responses and health, so that the next page queries the brokers."""
         self.cache.clear()
         self.watch.expire()
 
     def close(self) -> None:
-        """Close its connections."""
+        """Close the account's connections to the brokers."""
         for client in (self.reader, self.writer, self.watch.client):
             client.close()
 
     def _answered(self, address: Address, answer: BrokerView | ClientError) -> None:
+        # A broker that responds with an error code is up. When a broker goes down or comes back,
+        # the cached responses are out of date.
         is_down = isinstance(answer, ClientError) and answer.failure is not FailureStage.ERROR_CODE
         if is_down != (address in self._network.down):
             self.cache.clear()
@@ -77,7 +85,8 @@ class ConsoleAccount:
 
 
 class _Avoiding:
-    """Implements `Network`, without connections to the brokers that are down."""
+    """This `Network` refuses connections to brokers that are down, so that no page waits for
+    them."""
 
     def __init__(self, inner: Network) -> None:
         self._inner = inner

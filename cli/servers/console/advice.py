@@ -1,4 +1,4 @@
-"""Says in a sentence whether the cluster is healthy, and which command helps if it is not; pure."""
+"""Sum up the cluster's health in a sentence, and suggest a command if something is wrong."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ TITLES = {OK: "Healthy", DEGRADED: "Degraded", UNAVAILABLE: "Partly unavailable"
 
 @dataclass(frozen=True)
 class Status:
-    """What every page says about the cluster."""
+    """Every page of the console shows this summary of the cluster's health."""
 
     verdict: str
     title: str
@@ -23,11 +23,11 @@ class Status:
     advice: str = ""
     command: str = ""
     reasons: tuple[str, ...] = ()
-    """All that `quorate cluster status` would list."""
+    """These are all the problems and warnings that `quorate cluster status` would list."""
 
 
 def status(health: Health, servers: str) -> Status:
-    """`servers` is the value of `--bootstrap`."""
+    """Sum up the health. `servers` is the value of `--bootstrap` for the suggested command."""
     text, advice, command = _worst(health)
     summary = health.summary
     reasons = summary["reasons"] if summary else []
@@ -43,7 +43,7 @@ def status(health: Health, servers: str) -> Status:
 
 
 def _worst(health: Health) -> tuple[str, str, str]:
-    """The sentence, the advice and the command."""
+    """Return a sentence about the most serious problem, advice, and a command to run."""
     summary = health.summary
     if not summary:
         advice = "Start the brokers, or check the address and the settings of TLS:"

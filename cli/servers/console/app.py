@@ -1,4 +1,4 @@
-"""The ASGI application: the path of every request, from its session to its response."""
+"""The console's ASGI application authenticates a request, calls its view and renders the result."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ from partitions.tools.errors import (
 from partitions.tools.words import sentence
 
 LIVE: Final = "x-live"
-"""The header of a page that updates itself."""
+"""A page sends this header when it polls for updates. Polling does not keep a session alive."""
 _STATUSES: Final = (
     (Denied, 403),
     (NotFound, 404),
@@ -53,7 +53,7 @@ _TITLES: Final = {
 
 
 class Console:
-    """Serves the views of a site."""
+    """This ASGI application routes each HTTP request to one of the console's views."""
 
     def __init__(self, site: Site, subjects: Sequence[ConsoleRoutes] = table.ALL) -> None:
         self._site = site
@@ -72,7 +72,7 @@ class Console:
         )
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        """Give every response the headers that protect it."""
+        """Route one request, and add the security and caching headers to its response."""
         base, path = self._site.base_path, scope["path"]
         is_own = not base or path == base or path.startswith(f"{base}/")
         scope = {**scope, "path": path.removeprefix(base) or "/"}
@@ -123,7 +123,11 @@ class Console:
     # --- sessions
 
     async def _session(self, request: Request, route: Route) -> BrowserSession:
-        """Raises LoginRefused. Programs send their credentials with each request."""
+        """Return the cookie's session, or a new one for the Authorization header that programs
+        send.
+
+        Raises LoginRefused if the credentials are missing or no longer valid.
+        """
         site, logins = self._site, self._site.logins
         if route.is_public:
             return site.session(logins.anonymous)
@@ -136,6 +140,7 @@ class Console:
         return session
 
     def _keep(self, request: Request, session: BrowserSession, response: Response) -> None:
+        # A session gets a cookie only after a login, or once a view has stored something in it.
         is_login = session.token != self._site.token
         if not session.cookie and (is_login or session.state):
             self._site.sessions.keep(session)
@@ -179,12 +184,14 @@ async def _called(route: Route, visit: Visit, names: dict[str, str]) -> Data | D
     if route.is_public:
         return await route.view(visit, **names)
     if (await visit.health()).verdict == DOWN:
+        # A changed password also makes every broker fail, and should lead to the login page.
         await visit.site.logins.check(visit.user)
         if not route.when_down:
             raise ViewRefused("No broker responds.", 503)
     try:
         return await route.view(visit, **names)
     finally:
+        # Even an action that failed may have changed the cluster, so the cache is always cleared.
         if route.method == "POST" and visit.user in visit.site.accounts:
             visit.account.forget()
 
@@ -194,7 +201,8 @@ async def _nothing(visit: Visit, rest: str) -> Data:
 
 
 def _cookie(request: Request) -> str:
-    """Its name. Browsers send the cookies of a host to all its ports."""
+    """Return the cookie's name, which has the port: browsers send cookies to all ports of a
+    host."""
     return f"quorate-{request.scope['server'][1]}"
 
 
@@ -208,7 +216,7 @@ def _json(data: Data, status: int = 200) -> Response:
 
 
 def _explained(error: ViewRefused | ClientError | Failed) -> tuple[int, str]:
-    """The status and the sentence. The advice of a failure is for terminals, and is left out."""
+    """Return the HTTP status and message for an error, without the advice meant for terminals."""
     if isinstance(error, ViewRefused):
         return error.status, str(error)
     failed = failure(error) if isinstance(error, ClientError) else error

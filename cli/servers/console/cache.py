@@ -1,4 +1,4 @@
-"""Results that several tabs share, so that brokers are asked once."""
+"""Cache results for all browser tabs of a user, so that the brokers get each request only once."""
 
 from __future__ import annotations
 
@@ -25,7 +25,10 @@ class _Entry:
 
 
 class Cache:
-    """Each work runs in a task of its own, and goes on when those who wait for it have gone."""
+    """Concurrent callers with the same key share one computation, whose result is kept briefly.
+
+    Each computation runs in its own task, and continues even if all its callers are cancelled.
+    """
 
     def __init__(self, nursery: trio.Nursery, now_s: Callable[[], float]) -> None:
         self._nursery, self._now_s = nursery, now_s
@@ -34,7 +37,10 @@ class Cache:
     async def get(
         self, key: Hashable, work: Callable[[], Awaitable[T]], max_age_s: float = FRESH_S
     ) -> T:
-        """The result or the error of `work`, or of one with this key that runs or is recent."""
+        """Run `work` and return its result, unless a run with this key is in progress or recent.
+
+        An exception is cached like a result, for at most `FRESH_S`, and is raised in every caller.
+        """
         entry = self._entries.get(key)
         if entry is None or entry.expires_s <= self._now_s():
             self._make_space()
@@ -47,7 +53,7 @@ class Cache:
         return value
 
     def clear(self) -> None:
-        """After a change. What is running may have been read before it, so it is forgotten too."""
+        """Drop all entries after a change, even running ones: they may have read the old state."""
         self._entries = {}
 
     def _make_space(self) -> None:

@@ -1,4 +1,4 @@
-"""Finds the elections between two looks at the cluster; pure."""
+"""Detect Raft elections by comparing the leaders and terms in two polls of the cluster."""
 
 from __future__ import annotations
 
@@ -10,11 +10,11 @@ from typing import Final, NamedTuple
 KEPT: Final = 12
 NAMES_MAX: Final = 3
 APART_MS: Final = 10_000
-"""After a longer time without a look, nobody knows when the leaders have changed."""
+"""Polls further apart than this are not compared, because the time of an election is unknown."""
 
 
 class Lead(NamedTuple):
-    """Who leads a group, and in which term."""
+    """This is the broker that leads a Raft group, with the term of its leadership."""
 
     broker: int
     term: int
@@ -22,27 +22,31 @@ class Lead(NamedTuple):
 
 @dataclass(frozen=True)
 class Election:
-    """Groups that went from one broker to another at about the same time."""
+    """`count` Raft groups changed their leader from broker `former` to `leader` between two
+    polls."""
 
     at_ms: int
     former: int
     leader: int
     count: int
     names: list[str]
-    """Of the first few."""
+    """These are the names of the first `NAMES_MAX` Raft groups that had this election."""
 
 
 class Elections:
-    """Those that one user has seen."""
+    """This tracks the leader elections that one user's pages have observed."""
 
     def __init__(self) -> None:
         self.recent: deque[Election] = deque(maxlen=KEPT)
-        """The newest first."""
+        """These are the latest elections, newest first."""
         self._leads: dict[str, Lead] = {}
         self._looked_ms = 0
 
     def look(self, now_ms: int, leads: Mapping[str, Lead | None]) -> None:
-        """`leads` has all groups by name; None for one without a leader."""
+        """Record the elections since the previous call.
+
+        `leads` maps the name of every Raft group to its leader, or to None if it has none.
+        """
         before = self._leads if now_ms - self._looked_ms <= APART_MS else {}
         moved: dict[tuple[int, int], list[str]] = {}
         self._leads, self._looked_ms = {}, now_ms

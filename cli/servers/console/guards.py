@@ -1,4 +1,4 @@
-"""What a request has to pass before its view is called, and the headers of every response."""
+"""Validate a request before its view is called, and define the security headers of responses."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from cli.servers.console.visit import Visit
 BODY_BYTES_MAX: Final = 4 * 1024 * 1024
 FIELDS_MAX: Final = 20_000
 NAME_BYTES_MAX: Final = 32_767
-"""Kafka's protocol has no longer ones."""
+"""A string in Kafka's protocol cannot be longer than this."""
 POLICY: Final = (
     "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; "
     "form-action 'self'; base-uri 'none'; frame-ancestors 'none'"
@@ -31,7 +31,8 @@ HEADERS: Final = [
 
 
 def check_origin(request: Request) -> None:
-    """A foreign page may link to ours, and nothing else. Another port is foreign too."""
+    """Reject a request from another site, unless it follows a link. Another port is another
+    site."""
     headers = request.headers
     site, origin = headers.get("sec-fetch-site"), headers.get("origin")
     if site is None:  # no browser, or HTTP beyond loopback
@@ -44,7 +45,7 @@ def check_origin(request: Request) -> None:
 
 
 async def form_of(request: Request) -> QueryParams:
-    """The fields of an action."""
+    """Parse the body of a POST request as a form. Raises ViewRefused if it has too many fields."""
     text = (await request.body()).decode(errors="replace")
     try:
         return QueryParams(parse_qsl(text, keep_blank_values=True, max_num_fields=FIELDS_MAX))
@@ -53,13 +54,17 @@ async def form_of(request: Request) -> QueryParams:
 
 
 def check_names(names: Mapping[str, str]) -> None:
-    """The parameters of a path."""
+    """Raise ViewRefused if a parameter of the URL's path is too long for Kafka's protocol."""
     if any(len(name.encode()) > NAME_BYTES_MAX for name in names.values()):
         raise ViewRefused(f"A name may have {NAME_BYTES_MAX:,} bytes.", 414)
 
 
 def check_action(route: Route, visit: Visit, form: QueryParams, names: Mapping[str, str]) -> None:
-    """The token, `--read-only`, and the name of what is destroyed."""
+    """Raise ViewRefused unless a submitted form may be executed.
+
+    The form must have the session's CSRF token, and `--read-only` must allow the action. For a
+    destructive action, the user must have typed the name of what it destroys.
+    """
     if not hmac.compare_digest(form.get("token", "").encode(), visit.session.token.encode()):
         raise ViewRefused(
             "This form is out of date, or not from this console. Reload the page.", 403

@@ -1,7 +1,7 @@
-"""The health of the cluster as one user may see it, from a connection to each broker.
+"""Probe every broker, and judge the cluster's health as far as one user may see it.
 
-Each broker is asked by a task of its own, and a page waits only a moment for these. So a broker
-that hangs delays no page: its last answer counts, until the time limit says that it is down.
+Each broker is probed by a task of its own, and a page waits only a moment for these tasks. So a
+broker that hangs delays no page: its last response counts until the probe times out.
 """
 
 from __future__ import annotations
@@ -28,40 +28,44 @@ Partition = wire.metadata.MetadataResponsePartition
 
 PATIENCE_S: Final = 0.5
 SLOW_S: Final = 1.5
-"""After this time without a response, pages say for whom they wait."""
+"""After a broker has been silent for this long, pages report that they are waiting for it."""
 ADDRESSES_MAX: Final = 1000
 DOWN: Final = "down"
-"""The verdict when no broker responds; `partitions.tools.admin.health` has the others."""
+"""This is the verdict when no broker responds. `partitions.tools.admin.health` has the others."""
 
 
 @dataclass(frozen=True)
 class Health:
-    """What the brokers have last said."""
+    """This is the cluster's health according to the latest response of each broker."""
 
     verdict: str
     summary: ClusterStatus | None
-    """As `quorate cluster status` has it; None while no broker responds."""
+    """This is what `quorate cluster status` would report, or None while no broker responds."""
     views: tuple[BrokerView, ...]
     errors: dict[Address, ClientError]
     addresses: dict[int, Address]
-    """Also of the brokers that are missed."""
+    """This maps broker ids to addresses, and includes the brokers that are down."""
     permissions: frozenset[AclOperation]
-    """What the user may do with the cluster itself."""
+    """These are the operations that the user may perform on the cluster resource."""
     slow: tuple[Address, ...] = ()
 
     @property
     def is_quorate(self) -> bool:
-        """False for Apache Kafka."""
+        """Return whether the brokers run quorate, as opposed to Apache Kafka."""
         return any(map(health.is_quorate, self.views))
 
     @property
     def brokers(self) -> list[BrokerStatus]:
-        """The rows of the summary; there are none while no broker responds."""
+        """Return the status of each broker, or an empty list while no broker responds."""
         return self.summary["brokers"] if self.summary else []
 
     def corrected(self, topic: str, parts: Iterable[Partition]) -> list[Partition]:
-        """A broker's word about partitions, with what it cannot know: without a controller it names
-        leaders that have lost their majority, and only leaders know who is behind."""
+        """Return a topic's partitions from a Metadata response, corrected by what other brokers
+        know.
+
+        Without a controller, a broker still names leaders that have lost their majority. And only a
+        partition's leader knows which replicas lag.
+        """
         if not self.summary or not (self.summary["leaderless"] or self.summary["behind"]):
             return list(parts)
         down, leaderless, behind = self._troubles
@@ -95,16 +99,16 @@ class _Probe:
     began_s: float = -math.inf
     ended_s: float = -math.inf
     is_greeted: bool = False
-    """The broker has responded since `began_s`."""
+    """This is true if the broker has sent a first response since `began_s`."""
     was_quick: bool = True
 
 
 @dataclass
 class HealthWatch:
-    """Asks the brokers when a page wants to know."""
+    """This probes the brokers on demand, when a page needs the cluster's health."""
 
     client: Client
-    """One that does not retry."""
+    """The client for the probes must not retry, so that a broker's failure shows at once."""
     nursery: trio.Nursery
     on_answer: Callable[[Address, BrokerView | ClientError], None]
     patience_s: float = PATIENCE_S
@@ -115,12 +119,15 @@ class HealthWatch:
     _health: Health | None = None
 
     async def health(self, max_age_s: float = FRESH_S) -> Health:
-        """Ask the brokers whose answers are older than this."""
+        """Probe the brokers whose responses are older than `max_age_s`, and return the health."""
         now_s = self.client.network.now_s
         stale_s, deadline = now_s() - max_age_s, trio.current_time() + self.patience_s
         while True:
             self._start(stale_s)
             running = [each for each in self._probes.values() if each.is_running]
+            # Wait without a deadline only while no broker has responded and some first probe is
+            # still running. Otherwise wait up to `patience_s`, and only for brokers that were quick
+            # last time.
             is_unknown = not self._views() and any(each.answer is None for each in running)
             is_worth = any(p.was_quick and now_s() < p.began_s + self.patience_s for p in running)
             if not is_unknown and not (is_worth and trio.current_time() < deadline):
@@ -131,7 +138,7 @@ class HealthWatch:
         return replace(self._health, slow=tuple(self._slow()))
 
     def expire(self) -> None:
-        """Something has changed."""
+        """Mark every broker's response as stale, so that the next call of `health` probes again."""
         for probe in self._probes.values():
             probe.ended_s = -math.inf
 
@@ -192,7 +199,8 @@ class HealthWatch:
         verdict, summary = DOWN, None
         if views:
             listed = {address for view in views.values() for address in view.brokers.values()}
-            # A broker that is not listed any more is missed by its id, or has been removed.
+            # Only errors of listed brokers count. An unlisted broker has either been removed, or
+            # the summary already reports its id as missing.
             summary = health.summarize({**views, **{a: errors[a] for a in errors.keys() & listed}})
             verdict = health.verdict(summary)
             ids = {row["id"] for row in summary["brokers"]}

@@ -1,4 +1,4 @@
-"""The last hour of some metrics: rates of counters, quantiles of a histogram, and gauges; pure."""
+"""Keep the last hour of some metrics in memory: rates of counters, latency quantiles and gauges."""
 
 from __future__ import annotations
 
@@ -12,9 +12,12 @@ from typing import Final
 from raftlog.metrics.parsing import MetricSample
 
 Key = tuple[str, str, str]
-"""What a series measures, whose it is (a group or a broker), and its topic. Both may be empty."""
+"""A time series is identified by its kind, its owner (a group or a broker) and its topic.
+
+The owner and the topic may be empty.
+"""
 Samples = Mapping[int, Sequence[MetricSample]]
-"""By broker."""
+"""This maps each broker's id to the samples of one scrape."""
 
 KEPT_MS: Final = 3_600_000
 SERIES_MAX: Final = 10_000
@@ -36,7 +39,10 @@ METRICS: Final = frozenset(
 
 
 class MetricHistory:
-    """All series have a value for each time. One that is 0 throughout is not kept."""
+    """This holds the time series behind the console's plots.
+
+    Every series has one value for each entry of `times_ms`. A series of only zeros is dropped.
+    """
 
     def __init__(self) -> None:
         self.times_ms: list[int] = []
@@ -44,10 +50,13 @@ class MetricHistory:
         self._series: dict[Key, array[float]] = {}
         self._counters: dict[int, dict[tuple[str, str], float]] = {}
         self._coordinators: dict[float, int] = {}
-        """When so many were last active. With fewer than in the last hour, groups are missing."""
+        """This maps a number of active group coordinators to the last time that it was seen.
+
+        If fewer are active now than at some time in the last hour, the metrics lack some groups.
+        """
 
     def add(self, now_ms: int, samples: Samples) -> None:
-        """The samples of the brokers that have responded."""
+        """Append one scrape, which has samples only from the brokers that responded."""
         if self.times_ms and now_ms <= self.times_ms[-1]:  # the clock was set back
             self.times_ms, self._is_known, self._series = [], [], {}
         values = dict(_gauges(samples))
@@ -57,6 +66,8 @@ class MetricHistory:
         if self.times_ms:
             values |= self._rates(counters, (now_ms - self.times_ms[-1]) / 1000)
         self._counters = counters
+        # Series without a topic come first and are exempt from the limit, so totals are always
+        # kept.
         for key in sorted(values.keys() - self._series.keys(), key=lambda key: bool(key[2])):
             if values[key] and (len(self._series) < SERIES_MAX or not key[2]):
                 self._series[key] = array("d", bytes(8 * len(self.times_ms)))
@@ -71,7 +82,7 @@ class MetricHistory:
                 del self._series[key]
 
     def _lacks_groups(self, now_ms: int, samples: Samples) -> bool:
-        """A group without a coordinator has no rows. Its lag is unknown then, and not 0."""
+        """Return whether a coordinator is missing, so that its groups' lag is unknown and not 0."""
         every = [each for own in samples.values() for each in own if each.metric == _COORDINATORS]
         active = sum(each.value for each in every if each.labels["state"] == "active")
         recent = {n: ms for n, ms in self._coordinators.items() if now_ms - KEPT_MS <= ms <= now_ms}
@@ -79,11 +90,11 @@ class MetricHistory:
         return active < max(self._coordinators)
 
     def keys(self, kind: str) -> list[Key]:
-        """The series of one kind."""
+        """Return the keys of all time series of one kind, such as `LAG`."""
         return [key for key in self._series if key[0] == kind]
 
     def total(self, kind: str, wanted: Callable[[str, str], bool]) -> list[float | None]:
-        """The sum of the series whose owner and topic are wanted; None where it is unknown."""
+        """Sum the series of a kind for which `wanted(owner, topic)` holds. None marks a gap."""
         chosen = [self._series[key] for key in self.keys(kind) if wanted(*key[1:])]
         sums = map(sum, zip(*chosen, strict=True)) if chosen else [0.0] * len(self.times_ms)
         known = self._is_known
@@ -97,7 +108,10 @@ class MetricHistory:
     def _rates(
         self, counters: Mapping[int, Mapping[tuple[str, str], float]], seconds: float
     ) -> dict[Key, float]:
-        """A counter that has fallen has begun again, with its process or its replica."""
+        """Return the rates per second and the latency quantiles since the previous scrape.
+
+        A counter that has fallen was reset with its process or its replica, and adds 0.
+        """
         rates: dict[Key, float] = {}
         buckets = Counter[float]()
         for broker in counters.keys() & self._counters.keys():
@@ -121,8 +135,11 @@ def _counters(samples: Sequence[MetricSample]) -> Iterator[tuple[tuple[str, str]
 
 
 def _gauges(samples: Samples) -> Iterator[tuple[Key, float]]:
-    """A coordinator without a replica of a partition does not know the lag, but its leader knows
-    the end."""
+    """Yield the disk usage of each broker, and the lag of each group in each topic.
+
+    A coordinator without a replica of a partition does not know the lag. It is then computed from
+    the committed offset and the end offset that the partition's leader reports.
+    """
     places: dict[str, dict[tuple[str, str, str], float]] = {
         m: {} for m in (*_LAGS, _COMMITTED, _END)
     }
@@ -146,7 +163,7 @@ def _gauges(samples: Samples) -> Iterator[tuple[Key, float]]:
 
 
 def _quantile(buckets: Mapping[float, int], share: float) -> float:
-    """Of cumulative buckets, interpolated as Prometheus does; 0 without any request."""
+    """Interpolate a quantile of cumulative buckets as Prometheus does. Empty buckets give 0."""
     rank, low, below = share * max(buckets.values(), default=0), 0.0, 0
     for high, count in sorted(buckets.items()):
         if count >= rank > 0 and high != float("inf"):

@@ -1,4 +1,4 @@
-"""The pages that begin and end a session."""
+"""These views log a user in to the console and out again."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ _OWN_PAGE = re.compile(r"/(?![/\\])[!-~]*")
 
 @routes.page("/login", "login.html", is_public=True)
 async def form(visit: Visit) -> Data:
-    """Asks for the user's Kafka credentials."""
+    """Show the form for the user's Kafka credentials."""
     logins = visit.site.logins
     return {
         "required": logins.required,
@@ -26,7 +26,7 @@ async def form(visit: Visit) -> Data:
 
 @routes.action("/login", changes=False, is_public=True)
 async def log_in(visit: Visit) -> Done:
-    """Begins a new session, and leads to the page that was asked for, if that is one of ours."""
+    """Start a new session, and redirect to the page in `next` if that belongs to the console."""
     site, wanted = visit.site, visit.text("next")
     if not site.logins.required:
         raise ViewRefused("This cluster has no authentication.")
@@ -41,7 +41,7 @@ async def log_in(visit: Visit) -> Done:
 
 @routes.action("/logout", changes=False, when_down=True)
 async def log_out(visit: Visit) -> Done:
-    """Ends the session."""
+    """End the browser's session, and close the user's connections if no other session is left."""
     site = visit.site
     site.sessions.end(visit.session)
     if visit.user not in site.sessions.users(site.now_s()) and site.logins.required:

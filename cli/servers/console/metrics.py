@@ -1,5 +1,7 @@
-"""Reads the brokers' admin ports, once for all users. These ports have no logins, so what is
-read here must be filtered before a user sees it."""
+"""Scrape the brokers' admin ports, once for all users of the console.
+
+Admin ports have no authentication, so the samples must be filtered before a user sees them.
+"""
 
 from __future__ import annotations
 
@@ -22,13 +24,13 @@ from raftlog.host.threads import in_thread
 from raftlog.metrics.parsing import MetricSample, families
 
 Read = Callable[[Address], Awaitable[list[MetricSample]]]
-"""The samples of an admin port. Raises OSError."""
+"""A function of this type scrapes one admin port and returns its samples, or raises OSError."""
 
 WATCHED_S: Final = 5.0
 UNWATCHED_S: Final = 30.0
-"""The times between two scrapes, with and without a page that shows metrics."""
+"""Scrapes are `WATCHED_S` apart while a page shows metrics, and `UNWATCHED_S` otherwise."""
 SHARE_OF_TIME: Final = 0.1
-"""Large clusters are asked less often, so that scrapes take at most this share of the time."""
+"""Large clusters are scraped less often, so that scraping takes at most this share of the time."""
 LIMIT_S: Final = 4.0
 FOR_PAGES: Final = frozenset(
     [
@@ -38,14 +40,14 @@ FOR_PAGES: Final = frozenset(
         "quorate_share_group_redelivered_records",
     ]
 )
-"""The metrics that views get as they are. Each has the label `topic`."""
+"""Views get the latest raw samples of these metrics. Each has the label `topic`."""
 _IDENTITY: Final = "quorate_build_info"
 _WANTED: Final = history.METRICS | FOR_PAGES | {_IDENTITY}
 _SETTING: Final = "admin.listener"
 
 
 def reader(tls: ssl.SSLContext | None) -> Read:
-    """Reads over HTTP, or with `tls` also over HTTPS, in a thread."""
+    """Return a function that scrapes a port in a thread, over HTTP or, with `tls`, also HTTPS."""
 
     def read(port: Address) -> list[MetricSample]:
         page = broker_metrics.get(port, "/metrics", time.monotonic() + LIMIT_S, tls).body
@@ -55,15 +57,16 @@ def reader(tls: ssl.SSLContext | None) -> Read:
 
 
 def parsed(page: bytes) -> list[MetricSample]:
-    """The samples that the console uses."""
+    """Parse a page in Prometheus's text format, and return the samples that the console uses."""
     return [sample for family in families(page, _WANTED) for sample in family.samples()]
 
 
 class Metrics:
-    """The latest samples, and the history."""
+    """This scrapes the brokers' metrics, and holds the latest samples and their history."""
 
     def __init__(self, network: Network, read: Read, given: Iterable[Address] = ()) -> None:
-        """`network` only gives the time. `given` ports replace those that brokers name."""
+        """`network` only serves as a clock. Ports in `given` replace the discovery of admin
+        ports."""
         self._network, self._read = network, read
         self._given = tuple(given)
         self._named: dict[int, Address] = {}
@@ -71,20 +74,21 @@ class Metrics:
         self._scraping = trio.Lock()
         self._scraped_s, self._interval_s = -math.inf, WATCHED_S
         self.latest: dict[int, list[MetricSample]] = {}
-        """By broker."""
+        """This maps each broker's id to its latest samples of the metrics in `FOR_PAGES`."""
         self.history = MetricHistory()
         self.problems: list[str] = []
-        """Why ports could not be read."""
+        """This lists each admin port that the last scrape could not read, with the reason."""
 
     @property
     def has_ports(self) -> bool:
-        """Whether any admin port is known."""
+        """Return whether the address of any admin port is known."""
         return bool(self._given or self._named)
 
     async def find_ports(
         self, client: Client, cluster_id: str | None, brokers: Mapping[int, Address]
     ) -> None:
-        """Ask the brokers for their admin ports, as a user who may read their settings."""
+        """Look up each broker's `admin.listener`. The client's user needs DescribeConfigs for
+        that."""
         self._cluster_id = cluster_id
         if not self._given:
             found = await client.gather({n: _port(client, n, at) for n, at in brokers.items()})
@@ -92,7 +96,7 @@ class Metrics:
             self._named = kept | {n: at for n, at in found.items() if isinstance(at, Address)}
 
     async def refresh(self) -> None:
-        """Scrape, unless that is being done or was done a moment ago."""
+        """Scrape all admin ports, unless a concurrent or recent scrape makes that unnecessary."""
         async with self._scraping:
             began_s = self._network.now_s()
             if self.has_ports and began_s >= self._scraped_s + self._interval_s:
@@ -101,7 +105,8 @@ class Metrics:
                 self._interval_s = min(UNWATCHED_S, max(WATCHED_S, took_s / SHARE_OF_TIME))
 
     async def _scrape(self) -> float:
-        """Returns the time that the quickest port took: a slow one may only hang."""
+        """Scrape all ports, and return the quickest one's seconds: a slow one may simply be
+        hanging."""
         found: dict[int, list[MetricSample]] = {}
         problems, times_s, began_s = [], [], self._network.now_s()
         now_ms = self._network.wall_ms()
@@ -123,7 +128,11 @@ class Metrics:
         return min(times_s, default=0.0)
 
     def _by_broker(self, samples: list[MetricSample]) -> dict[int, list[MetricSample]]:
-        """The port of a machine with workers has several brokers. Raises ValueError."""
+        """Group one port's samples by broker, since a machine with workers serves several on one
+        port.
+
+        Raises ValueError if the port does not belong to this cluster.
+        """
         own = next((each.labels for each in samples if each.metric == _IDENTITY), None)
         if own is None or self._cluster_id not in (None, own["cluster_id"]):
             raise ValueError("it is no admin port of this cluster")
@@ -134,7 +143,7 @@ class Metrics:
 
 
 async def _port(client: Client, broker: int, address: Address) -> Address | None:
-    """None if it has none, or only on the loopback interface of another machine."""
+    """Return a broker's admin port, or None if it has none or only a remote loopback address."""
     kind = configs.ConfigOwnerType.BROKER
     found = await configs.describe(client, kind, [str(broker)], [_SETTING], address)
     setting = found.get(str(broker), {}).get(_SETTING)

@@ -1,4 +1,4 @@
-"""One page of a long list, and the order of its rows."""
+"""Sort the rows of a long list, and split them into pages."""
 
 from __future__ import annotations
 
@@ -9,12 +9,12 @@ from typing import Any, Final, Generic, TypeVar
 T = TypeVar("T")
 ROWS: Final = 50
 Keys = Mapping[str, Callable[[T], object]]
-"""What rows are sorted by, for the columns that are not simply one of their fields."""
+"""This maps a column's name to its sort key, for columns that are not simply a field of the row."""
 
 
 @dataclass(frozen=True)
 class Paged(Generic[T]):
-    """Some of `total` rows. Pages are counted from 1."""
+    """This is one page of a list that has `total` rows. Pages are numbered from 1."""
 
     rows: list[T]
     total: int
@@ -22,11 +22,11 @@ class Paged(Generic[T]):
     pages: int
     size: int = ROWS
     parameter: str = "page"
-    """The name of the page's number in the address."""
+    """This names the query parameter that holds the page number."""
 
 
 def paged(rows: Sequence[T], page: int, size: int = ROWS, parameter: str = "page") -> Paged[T]:
-    """That page, or the last one: the list may have shrunk."""
+    """Return the requested page, or the last page if the list has shrunk meanwhile."""
     pages = max(1, -(-len(rows) // size))
     page = min(page, pages)
     return Paged(
@@ -35,8 +35,10 @@ def paged(rows: Sequence[T], page: int, size: int = ROWS, parameter: str = "page
 
 
 def ordered(rows: Sequence[T], order: str, keys: Keys[T] | None = None) -> Sequence[T]:
-    """By the field that `order` names, descending after a minus. Rows in which it is unknown, or
-    neither a text nor a number, stay last."""
+    """Sort rows by the field that `order` names. A leading minus means descending order.
+
+    Rows in which the field is missing, or neither a string nor a number, come last.
+    """
     name = order.removeprefix("-")
     value_of = (keys or {}).get(name, lambda row: _field(row, name))
     ranked = [(_rank(value_of(row)), row) for row in rows] if name else []

@@ -1,4 +1,4 @@
-"""Plots over time: their data, which is also sent as JSON, and how they are drawn; pure."""
+"""Define the data of time series plots, which is also sent as JSON, and convert it to SVG paths."""
 
 from __future__ import annotations
 
@@ -11,27 +11,27 @@ from typing import Final, NamedTuple
 from partitions.tools import words
 
 WIDTH, HEIGHT = 600, 100
-"""Of the drawing, which the page stretches."""
+"""This is the size of a plot in SVG units. The page stretches the plot to fit."""
 POINTS_MAX: Final = 180
 SPANS_MINUTES: Final = (2, 10, 30, 60)
-"""The shortest one that has all points is shown."""
+"""A plot's time axis is the shortest of these spans that holds all its points."""
 BYTES, BYTES_PER_SECOND, SECONDS = "bytes", "bytes/s", "seconds"
 
 
 @dataclass(frozen=True)
 class Plot:
-    """Each line has a value for each time; None where it is unknown."""
+    """This is the data of one plot. Each line has a value for each time, or None for a gap."""
 
     title: str
     unit: str
     times_ms: Sequence[int] = ()
     lines: Mapping[str, Sequence[float | None]] = field(default_factory=dict)
     note: str = ""
-    """Why there is nothing to see, or what is missing."""
+    """This explains to the user why the plot is empty or incomplete."""
 
 
 class Line(NamedTuple):
-    """A line as SVG has it."""
+    """This is one line of a plot, with SVG paths for its stroke and for the area below it."""
 
     name: str
     path: str
@@ -40,18 +40,18 @@ class Line(NamedTuple):
 
 
 class Drawing(NamedTuple):
-    """What the template needs."""
+    """This has everything that a template needs to draw a plot."""
 
     lines: list[Line]
     levels: list[str]
-    """From the top."""
+    """These are the labels of the vertical axis, from top to bottom."""
     minutes: int
     tips: list[tuple[float, int, str]]
-    """For the pointer: a share of the width, the time, and the values there."""
+    """Each tooltip has its position as a share of the width, its time in ms, and its text."""
 
 
 def drawn(plot: Plot) -> Drawing | None:
-    """None without any value."""
+    """Lay a plot out for the template, or return None if the plot has no values."""
     if all(value is None for values in plot.lines.values() for value in values):
         return None
     step = -(-len(plot.times_ms) // POINTS_MAX)
@@ -81,7 +81,7 @@ def drawn(plot: Plot) -> Drawing | None:
 
 
 def told(value: float | None, unit: str) -> str:
-    """A value with its unit."""
+    """Format a plot's value with its unit."""
     if value is None:
         return words.UNKNOWN
     if unit in (BYTES, BYTES_PER_SECOND):
@@ -90,13 +90,13 @@ def told(value: float | None, unit: str) -> str:
 
 
 def _thinned(values: Sequence[float | None], step: int) -> list[float | None]:
-    """The largest of each `step` values, so that peaks stay."""
+    """Downsample to the maximum of every `step` values, so that peaks stay visible."""
     parts = (values[max(0, end - step) : end] for end in range(len(values), 0, -step))
     return [max((v for v in part if v is not None), default=None) for part in parts][::-1]
 
 
 def _top(largest: float, unit: str) -> float:
-    """A round value that is not smaller, and whose half is round too."""
+    """Return the top of the vertical axis: at least `largest`, round, and with a round half."""
     if unit in (BYTES, BYTES_PER_SECOND):
         return float(2 ** math.ceil(math.log2(max(largest, 1024))))
     largest = max(largest, 0.001 if unit == SECONDS else 10)
@@ -118,7 +118,7 @@ def _line(
 def _runs(
     shares: Sequence[float], values: Sequence[float | None], top: float
 ) -> Iterator[list[tuple[float, float]]]:
-    """The points between the gaps."""
+    """Yield the SVG coordinates of each unbroken stretch of a line."""
     for is_gap, run in groupby(zip(shares, values, strict=True), lambda each: each[1] is None):
         if not is_gap:
             yield [(WIDTH * share, HEIGHT * (1 - (value or 0) / top)) for share, value in run]

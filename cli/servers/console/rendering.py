@@ -33,12 +33,16 @@ NAVIGATION: Final = {
 _OWN_ADDRESS: Final = re.compile(
     r' (?:href|src|action|formaction|data-next|data-status-url)="(?=/)'
 )
-"""Views and templates write addresses from the console's root. Users' text cannot match, because
-its quotes are escaped."""
+"""This matches the links in a rendered page, so that the base path can be put before them.
+
+Views and templates write URLs from the console's root. Users' text cannot match, because its quotes
+are escaped.
+"""
 
 
 class Templates:
-    """The templates of a console that has pages at these paths."""
+    """This renders the console's Jinja templates. The navigation links only to the given
+    `paths`."""
 
     def __init__(self, paths: Collection[str]) -> None:
         self._environment = environment = jinja2.Environment(
@@ -60,7 +64,7 @@ class Templates:
         )
 
     def html(self, template: str, data: Data, visit: Visit, path: str) -> bytes:
-        """The page at `path`, which is percent-encoded."""
+        """Render a template as the page at `path`, which is percent-encoded."""
         path = "/" + path.lstrip("/\\")  # a link must not name another host
         asked = {name: visit.query.getlist(name) for name in visit.query}
         health, target = visit.known_health, visit.target
@@ -84,7 +88,7 @@ class Templates:
 
 
 def as_json(data: Mapping[str, Any]) -> bytes:
-    """Dataclasses become objects, and bytes base64."""
+    """Serialize a view's data as JSON. Dataclasses become objects, and bytes become base64."""
     try:
         return msgspec.json.encode(data)
     except UnicodeEncodeError:  # half a surrogate pair, which only JSON's escapes can have

@@ -1,4 +1,4 @@
-"""How views are declared, what they return, and the addresses of pages."""
+"""Declare the console's views and their result types, and build the URLs of pages."""
 
 from __future__ import annotations
 
@@ -10,26 +10,27 @@ from urllib.parse import quote, unquote, urlencode
 from starlette.responses import Response
 
 Data = Mapping[str, Any]
-"""The variables of a template, and the page's JSON."""
+"""A page's view returns this mapping, which becomes the template's variables or the JSON body."""
 _MARKER: Final = "~"
-"""Before a name in a path that browsers would remove: an empty one, `.` and `..`."""
+"""This prefix protects a path segment that browsers would remove: an empty one, `.` or `..`."""
 
 
 class Done(NamedTuple):
-    """The result of an action: a sentence, and the page to go to."""
+    """A successful action returns a message for the user, and the page to redirect to."""
 
     message: str
     location: str
 
 
 class ViewRefused(Exception):
-    """Ends a view with a sentence for the user."""
+    """A view raises this to fail its request with a message for the user and an HTTP status."""
 
     def __init__(self, sentence: str, status: int = 400) -> None:
         super().__init__(sentence)
         self.status = status
         self.page: Data | None = None
-        """With this data, the view's own template shows the sentence, as `error`."""
+        """If set, the view's own template is rendered with this data, and with the message as
+        `error`."""
 
 
 Page = TypeVar("Page", bound=Callable[..., Awaitable[Data]])
@@ -38,7 +39,7 @@ Raw = TypeVar("Raw", bound=Callable[..., Awaitable[Response]])
 
 
 class Route(NamedTuple):
-    """A view at its address."""
+    """A route binds a view to a method and a path. `ConsoleRoutes` explains the options."""
 
     path: str
     view: Callable[..., Awaitable[Data | Done | Response]]
@@ -52,9 +53,10 @@ class Route(NamedTuple):
 
 @dataclass
 class ConsoleRoutes:
-    """The views of one subject. A view gets the visit, and the parameters of its path by name.
+    """This collects the views of one module. A view gets the visit and its path's parameters.
 
-    `when_down`: it is also called while no broker responds. `is_public`: also without a login.
+    With `when_down`, a view is called even while no broker responds. With `is_public`, it needs no
+    login.
     """
 
     all: list[Route] = field(default_factory=list)
@@ -62,7 +64,7 @@ class ConsoleRoutes:
     def page(
         self, path: str, template: str, *, when_down: bool = False, is_public: bool = False
     ) -> Callable[[Page], Page]:
-        """A view whose data fills a template, or is sent as JSON."""
+        """Register a GET view whose data fills a template, or is sent as JSON."""
 
         def add(view: Page) -> Page:
             self.all.append(Route(path, view, "GET", template, "", False, when_down, is_public))
@@ -79,8 +81,11 @@ class ConsoleRoutes:
         when_down: bool = False,
         is_public: bool = False,
     ) -> Callable[[Action], Action]:
-        """The view of a form. The user has to type the parameter or field that `confirm` names.
-        Unless it `changes` the cluster, `--read-only` allows it."""
+        """Register a POST view that handles a form.
+
+        `confirm` names a path parameter or form field whose value the user must type. `--read-only`
+        allows the action only if `changes` is false.
+        """
 
         def add(view: Action) -> Action:
             self.all.append(Route(path, view, "POST", "", confirm, changes, when_down, is_public))
@@ -89,7 +94,7 @@ class ConsoleRoutes:
         return add
 
     def raw(self, path: str) -> Callable[[Raw], Raw]:
-        """A view that makes its own response, such as a download."""
+        """Register a GET view that builds its own response, such as a download."""
 
         def add(view: Raw) -> Raw:
             self.all.append(Route(path, view))
@@ -99,8 +104,10 @@ class ConsoleRoutes:
 
 
 def url(pattern: str, /, *names: object, **query: object) -> str:
-    """The address with `names` in place of each `{}`. Values that are None or empty are left out
-    of the query, and a list repeats its name."""
+    """Build a URL, with one of `names` escaped in place of each `{}` in the pattern.
+
+    Values that are None or empty are left out of the query, and a list repeats its parameter.
+    """
     path = pattern.format(*map(_segment, names)) if names else pattern
     given = {name: value for name, value in query.items() if value is not None and value != ""}
     text = urlencode(given, doseq=True, errors="replace")
@@ -108,7 +115,7 @@ def url(pattern: str, /, *names: object, **query: object) -> str:
 
 
 def name_in(segment: str) -> str:
-    """The name that `url` has put into a path."""
+    """Decode a path segment that `url` has escaped, and return the original name."""
     return unquote(segment).removeprefix(_MARKER)
 
 

@@ -1,4 +1,4 @@
-"""Who is behind a cookie. Sessions are only in memory, so a restart ends them all."""
+"""Map cookies to browser sessions. Sessions are kept only in memory, so a restart ends them all."""
 
 from __future__ import annotations
 
@@ -9,49 +9,50 @@ from typing import Any, Final
 from cli.servers.web.logins import WebUser
 
 IDLE_S: Final = 3600.0
-"""Pages that update themselves do not count as use."""
+"""A session expires after this long without use. A page's automatic polling is not use."""
 LIFETIME_S: Final = 12 * 3600.0
 SESSIONS_MAX: Final = 100
-"""Of one user; then the oldest ends."""
+"""When a user has this many sessions, a new one evicts the oldest."""
 
 
 def secret() -> str:
-    """For a cookie or a token."""
+    """Return an unguessable string for a cookie or a CSRF token."""
     return secrets.token_urlsafe(32)
 
 
 @dataclass(eq=False)
 class BrowserSession:
-    """One browser of a user."""
+    """A session is the state of one user in one browser."""
 
     user: WebUser
     token: str = field(repr=False)
-    """Forms have to send it. Foreign pages cannot read it."""
+    """Every form must send this CSRF token, which other sites cannot read."""
     began_s: float
     used_s: float
     cookie: str = field(default="", repr=False)
-    """Empty unless the session is kept."""
+    """The cookie is empty until `BrowserSessions.keep` stores the session."""
     state: dict[str, Any] = field(default_factory=dict, repr=False)
 
     def is_over(self, now_s: float) -> bool:
-        """Whether it has ended."""
+        """Return whether the session has expired, or the brokers have rejected its user."""
         is_old = now_s > min(self.used_s + IDLE_S, self.began_s + LIFETIME_S)
         return is_old or self.user.is_refused
 
 
 class BrowserSessions:
-    """The sessions that are kept: after a login, or when a view has left something in one."""
+    """This stores sessions by cookie. One is stored after a login, or once a view puts state in
+    it."""
 
     def __init__(self) -> None:
         self._by_cookie: dict[str, BrowserSession] = {}
 
     def find(self, cookie: str, now_s: float) -> BrowserSession | None:
-        """None if there is none, or it is over."""
+        """Return the cookie's session, or None if it is unknown or has expired."""
         session = self._by_cookie.get(cookie)
         return None if session is None or session.is_over(now_s) else session
 
     def keep(self, session: BrowserSession) -> None:
-        """Give it a cookie."""
+        """Store a session and assign its cookie. At the limit, evict the user's oldest session."""
         own = [each for each in self._by_cookie.values() if each.user is session.user]
         if len(own) >= SESSIONS_MAX:
             self.end(own[0])
@@ -59,12 +60,12 @@ class BrowserSessions:
         self._by_cookie[session.cookie] = session
 
     def end(self, session: BrowserSession) -> None:
-        """Its cookie is of no further use."""
+        """Invalidate a session's cookie, and clear its state."""
         self._by_cookie.pop(session.cookie, None)
         session.state.clear()
 
     def users(self, now_s: float) -> set[WebUser]:
-        """Those who have a session. The sessions that are over are removed."""
+        """Remove the expired sessions, and return the users who still have one."""
         for session in [each for each in self._by_cookie.values() if each.is_over(now_s)]:
             self.end(session)
         return {each.user for each in self._by_cookie.values()}

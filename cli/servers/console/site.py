@@ -1,4 +1,4 @@
-"""What all visits of one console share."""
+"""`Site` holds the state that all requests to one console share."""
 
 from __future__ import annotations
 
@@ -18,40 +18,40 @@ from cli.servers.web.logins import Logins, WebUser
 from metadata.cluster.acls import AclOperation
 
 UNUSED_S: Final = 300.0
-"""After this time without a page, a user's connections are closed."""
+"""A user's connections to the brokers are closed after this long without a request."""
 PORTS_S: Final = 30.0
-"""How often the brokers are asked for their admin ports."""
+"""The addresses of the brokers' admin ports are looked up again after this time."""
 
 
 @dataclass
 class Site:
-    """The state of a console. Its tasks run in `nursery`."""
+    """A site holds a console's sessions, accounts and metrics. Its tasks run in `nursery`."""
 
     logins: Logins
     nursery: trio.Nursery
     metrics: Metrics
     read_only: bool = False
     dev: RemoteControl | None = None
-    """The brokers' processes, in `quorate dev`."""
+    """Under `quorate dev`, this controls the brokers' processes. Otherwise it is None."""
     patience_s: float = PATIENCE_S
-    """How long a page waits for what it can do without."""
+    """A page waits at most this long for optional data, such as metrics."""
     base_path: str = ""
-    """What all addresses begin with, such as `/kafka`."""
+    """All URLs of the console begin with this prefix, such as `/kafka`."""
     sessions: BrowserSessions = field(default_factory=BrowserSessions)
     accounts: dict[WebUser, ConsoleAccount] = field(default_factory=dict)
     token: str = field(default_factory=secret, repr=False)
-    """That of forms without a login."""
+    """This is the CSRF token of the sessions that did not come from a login."""
 
     def now_s(self) -> float:
-        """The clock of sessions and caches."""
+        """Return the time in seconds on the clock that sessions and caches use."""
         return self.logins.anonymous.network.now_s()
 
     def session(self, user: WebUser, token: str = "") -> BrowserSession:
-        """A new one, which is not kept yet."""
+        """Create a session for the user, without storing it or giving it a cookie."""
         return BrowserSession(user, token or self.token, self.now_s(), self.now_s())
 
     def account(self, user: WebUser) -> ConsoleAccount:
-        """The user's, which counts as used."""
+        """Return the user's account, which is created if necessary, and mark it as used now."""
         if user not in self.accounts:
             self.accounts[user] = ConsoleAccount(
                 user, self.logins.target, self.nursery, self.patience_s
@@ -60,14 +60,16 @@ class Site:
         return self.accounts[user]
 
     def leave(self, user: WebUser) -> None:
-        """Close the user's connections, and without a session also forget the password."""
+        """Close the user's connections. If the user has no session left, also forget the
+        password."""
         if (account := self.accounts.pop(user, None)) is not None:
             account.close()
         if user not in self.sessions.users(self.now_s()):
             self.logins.forget(user)
 
     async def scrape(self, account: ConsoleAccount, health: Health) -> None:
-        """Bring the metrics up to date, as far as that only takes a moment."""
+        """Refresh the metrics, but wait at most `patience_s`. A slower scrape goes on in its
+        task."""
 
         async def find() -> None:
             listed = {n: at for view in health.views for n, at in view.brokers.items()}
@@ -84,7 +86,7 @@ class Site:
             await account.cache.get("metrics", both, 0)
 
     async def keep(self) -> None:
-        """Until cancelled: go on with the history, and remove what has ended."""
+        """Keep scraping metrics and removing expired sessions and accounts, until cancelled."""
         known, has_asked = set[WebUser](), False
         while True:
             if not (self.logins.required or self.metrics.has_ports or has_asked):
@@ -101,7 +103,7 @@ class Site:
             await trio.sleep(UNWATCHED_S)
 
     def close(self) -> None:
-        """Close all connections."""
+        """Close all of the console's connections to the brokers."""
         for account in self.accounts.values():
             account.close()
         self.logins.close()

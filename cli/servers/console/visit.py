@@ -1,4 +1,4 @@
-"""What a view gets: the request, the user's client, and what is shared, as the user may see it."""
+"""A view gets a `Visit`: the request, the user's client, and shared data filtered by permission."""
 
 from __future__ import annotations
 
@@ -31,11 +31,11 @@ from raftlog.metrics.parsing import MetricSample
 T = TypeVar("T")
 LARGEST: Final = 2**63 - 1
 _KEYS_MAX: Final = 5000
-"""Of one FindCoordinator request."""
+"""One FindCoordinator request names at most this many groups."""
 
 
 class Visit:
-    """One request."""
+    """A visit is one HTTP request to the console, with access to the cluster as its user."""
 
     def __init__(
         self,
@@ -44,61 +44,65 @@ class Visit:
         query: QueryParams,
         form: QueryParams | None = None,
     ) -> None:
-        """Only actions have a `form`."""
+        """`form` is the body of a POST request, and None for a page."""
         self.site, self.session, self.query, self._form = site, session, query, form
         self.known_health: Health | None = None
-        """As it was when it was last asked for."""
+        """This is the result of the visit's last call of `health`, or None before the first."""
 
     @property
     def user(self) -> WebUser:
-        """Without logins, everybody is the same one."""
+        """Return the request's user. Without authentication, all requests share one anonymous
+        user."""
         return self.session.user
 
     @property
     def state(self) -> dict[str, Any]:
-        """Whatever views keep until the session ends."""
+        """Return a dictionary in which views can keep data until the browser session ends."""
         return self.session.state
 
     @property
     def read_only(self) -> bool:
-        """Whether changes are refused."""
+        """Return whether the console runs with `--read-only`, and so rejects changes."""
         return self.site.read_only
 
     @property
     def target(self) -> Target:
-        """The cluster's addresses, and the settings of the command."""
+        """Return the cluster's addresses and the client settings from the command line."""
         return self.site.logins.target
 
     @property
     def account(self) -> ConsoleAccount:
-        """What the user's tabs share."""
+        """Return the clients and the cache that all of the user's tabs share."""
         return self.site.account(self.user)
 
     @property
     def client(self) -> Client:
-        """The user's. That of a page retries only for a moment."""
+        """Return the user's Kafka client. For a page, as opposed to an action, it retries only
+        briefly."""
         return self.account.reader if self._form is None else self.account.writer
 
     def new_client(self) -> Client:
-        """For long requests, which would delay other pages. The caller closes it."""
+        """Create a client for long requests, which would delay other pages. The caller closes
+        it."""
         return self.account.new_client(RetryPolicy(FRESH_S))
 
     # --- parameters
 
     def texts(self, name: str) -> list[str]:
-        """All values of a field of the form, or else of the query."""
+        """Return all values of a form field, or else of the query parameter with that name."""
         return (self._form.getlist(name) if self._form else []) or self.query.getlist(name)
 
     def text(self, name: str, default: str = "") -> str:
-        """The first value."""
+        """Return the first value of a form field or query parameter, or `default` if it is
+        absent."""
         return next(iter(self.texts(name)), default)
 
     def flag(self, name: str) -> bool:
-        """Whether a box is ticked."""
+        """Return whether a checkbox or a boolean query parameter is on."""
         return self.text(name).lower() not in ("", "0", "false", "off", "no")
 
     def number(self, name: str, default: int, low: int = 0, high: int = LARGEST) -> int:
-        """A whole number, or the default for an empty field. Raises ViewRefused."""
+        """Parse a field as an integer, or return `default` if it is empty. Raises ViewRefused."""
         if not (text := self.text(name).strip()):
             return default
         if not re.fullmatch("-?[0-9]{1,19}", text) or not low <= int(text) <= high:
@@ -107,11 +111,11 @@ class Visit:
         return int(text)
 
     def sorts_by(self, *names: str) -> bool:
-        """Whether the query asks for the order of one of these fields."""
+        """Return whether the query sorts by one of these fields, in either direction."""
         return self.text("sort").removeprefix("-") in names
 
     def ordered(self, rows: Sequence[T], keys: paging.Keys[T] | None = None) -> list[T]:
-        """In the order of the query's `sort`."""
+        """Sort rows by the field that the query parameter `sort` names."""
         return list(paging.ordered(rows, self.text("sort"), keys))
 
     def paged(
@@ -121,7 +125,7 @@ class Visit:
         parameter: str = "page",
         keys: paging.Keys[T] | None = None,
     ) -> Paged[T]:
-        """The page that the query asks for, in the order of its `sort`."""
+        """Sort rows by the query parameter `sort`, and return the requested page."""
         return paging.paged(self.ordered(rows, keys), self.number(parameter, 1, 1), size, parameter)
 
     # --- what is shared
@@ -129,28 +133,34 @@ class Visit:
     async def shared(
         self, key: Hashable, work: Callable[[], Awaitable[T]], max_age_s: float = FRESH_S
     ) -> T:
-        """The result of `work`, which all tabs of this user get. Nobody may change it."""
+        """Return the result of `work`, cached for all tabs of this user. Callers must not modify
+        it."""
         return await self.account.cache.get(key, work, max_age_s)
 
     async def metadata(self) -> wire.metadata.MetadataResponse:
-        """The running brokers, and all topics that the user may describe."""
+        """Return cached metadata with the running brokers and all topics that the user may
+        describe."""
         return await self.shared("metadata", lambda: cluster_description.metadata(self.client))
 
     async def health(self, max_age_s: float | None = None) -> Health:
-        """See `Health`. Without `max_age_s`, a visit asks once."""
+        """Return the cluster's health. Without `max_age_s`, a visit reuses its earlier result."""
         if self.known_health is None or max_age_s is not None:
             self.known_health = await self.account.watch.health(max_age_s or FRESH_S)
         return self.known_health
 
     async def topics(self) -> set[str]:
-        """The names of those that the user may describe, or last might while no broker responds."""
+        """Return the topics that the user may describe, or the last known ones if no broker
+        responds."""
         if views := (await self.health()).views:
             self.account.topics = {topic.name or "" for view in views for topic in view.topics}
         return self.account.topics
 
     async def groups(self) -> frozenset[str]:
-        """Of the groups in the metrics, those that the user may describe. An outage leaves that as
-        it was, so that it does not take a group's past out of a plot."""
+        """Return the groups in the metrics that the user may describe.
+
+        During an outage the last result is kept, so that a group's past does not vanish from a
+        plot.
+        """
         metrics = self.site.metrics
         names = {name for _, name, _ in metrics.history.keys(history.LAG)}
         names |= {
@@ -162,7 +172,7 @@ class Visit:
         return self.account.groups
 
     async def metrics(self) -> Mapping[int, list[MetricSample]]:
-        """By broker, the latest samples of `metrics.FOR_PAGES` that the user may see."""
+        """Return each broker's latest samples of `metrics.FOR_PAGES` that the user may see."""
         await self.site.scrape(self.account, await self.health())
         latest, topics = self.site.metrics.latest, await self.topics()
         has_groups = any("group" in each.labels for own in latest.values() for each in own)
@@ -175,7 +185,7 @@ class Visit:
         }
 
     async def lag_plot(self, group: str | None = None) -> Plot:
-        """Of one group of any kind, or of all together, as far as the user may see them."""
+        """Plot the lag of one group, or the sum of all groups, as far as the user may see them."""
         await self.site.scrape(self.account, await self.health())
         topics, past = await self.topics(), self.site.metrics.history
         groups = await self.groups() if past.keys(history.LAG) else frozenset()
@@ -184,7 +194,7 @@ class Visit:
         return self.plot("Lag", "records", {"all groups" if group is None else "lag": lag})
 
     def plot(self, title: str, unit: str, lines: Mapping[str, Sequence[float | None]]) -> Plot:
-        """Lines of the history, with a note if they are incomplete."""
+        """Build a plot from series of the metric history, with a note if metrics are missing."""
         metrics, note = self.site.metrics, ""
         if not metrics.has_ports:
             note = "Plots need the metrics of quorate's admin ports, and none is known."
@@ -198,7 +208,8 @@ class Visit:
 
 
 async def _described(client: Client, names: list[str]) -> frozenset[str]:
-    """A coordinator is only named to those who may describe the group."""
+    """Return the groups that the user may describe, by using FindCoordinator as a permission
+    check."""
     allowed = set[str]()
     for start in range(0, len(names), _KEYS_MAX):
         keys = names[start : start + _KEYS_MAX]

@@ -1,10 +1,10 @@
-"""Confluent's REST API for `partitions.registry`, and the process that serves it.
+"""This package serves `partitions.registry` through the REST API of Confluent's Schema Registry.
 
-`app` finds the route of a request and its user, and words errors. `schemas`, `subjects` and
-`settings` have one function for each route, which gets a `RegistryCall` and returns what becomes
-JSON. Each of them asks `permissions` before it reads or changes a subject. `serving` starts an
+`app` authenticates and routes a request, and formats errors. `schemas`, `subjects` and `settings`
+have one function for each route, which gets a `RegistryCall` (`calls`) and returns what becomes
+JSON. Each route checks `permissions` before it reads or changes a subject. `serving` starts an
 instance on trio.
 
-Names, codes and shapes are those that Confluent's clients expect. What is not implemented is
-refused by its name, never ignored.
+Names, codes and shapes are those that Confluent's clients expect. A feature that is not implemented
+is rejected by name, and never ignored.
 """

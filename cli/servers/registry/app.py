@@ -1,4 +1,4 @@
-"""The ASGI application: finds the route and the user of a request, and words the response.
+"""The registry's ASGI application authenticates and routes a request, and encodes the response.
 
 Paths are matched here and not by a web framework, whose routing would cost more than a read by id.
 """
@@ -30,7 +30,7 @@ UNSUPPORTED_PATHS: Final = {
     "dek-registry": "encryption keys (dek-registry)",
     "exporters": "exporters",
 }
-"""They are answered with 404, which serializers take to mean that there are no associations."""
+"""These paths get 404, which serializers take to mean that there are no associations."""
 UNSUPPORTED_PARAMETERS: Final = frozenset(
     ["findTags", "ruleType", "resourceType", "associationType", "lifecycle"]
 )
@@ -45,7 +45,7 @@ _CHALLENGE: Final = (b"www-authenticate", b'Basic realm="Schema registry", chars
 
 
 class _Node:
-    """The routes whose paths begin with the same parts."""
+    """A node of the routing tree holds the routes whose paths begin with the same segments."""
 
     def __init__(self) -> None:
         self.children: dict[str, _Node] = {}
@@ -53,12 +53,12 @@ class _Node:
 
 
 def refusal(code: int, sentence: str) -> tuple[str, bytes]:
-    """The content type and the body of an error."""
+    """Return the content type and the body of an error response in Confluent's format."""
     return MEDIA_TYPE, msgspec.json.encode({"error_code": code, "message": sentence})
 
 
 class RegistryApi:
-    """The REST API of one instance."""
+    """This ASGI application serves the REST API of one instance of the schema registry."""
 
     def __init__(self, registry: RegistryInstance, logins: Logins) -> None:
         self._registry, self._logins = registry, logins
@@ -158,7 +158,7 @@ def _query(text: bytes) -> dict[str, list[str]]:
 
 
 def _check_media_type(headers: dict[bytes, bytes]) -> None:
-    """A foreign page can make a browser post a form, a text or a body without a type."""
+    """Reject the content types that another site can make a browser post: a form, text, or none."""
     kind = headers.get(b"content-type", b"").partition(b";")[0].strip().lower()
     if kind not in _ACCEPTED and (kind or b"origin" in headers):
         text = f"HTTP 415 Unsupported Media Type: send the header Content-Type: {MEDIA_TYPE}"

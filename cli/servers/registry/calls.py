@@ -1,4 +1,4 @@
-"""One request as the routes see it: its user, its parameters, its body, and the table of routes."""
+"""Define the request object that the registry's routes get, and the table that collects routes."""
 
 from __future__ import annotations
 
@@ -26,20 +26,21 @@ from partitions.registry.state import RegistryState, StoredSchema, SubjectVersio
 
 T = TypeVar("T")
 Route = Callable[..., Awaitable[object]]
-"""It gets a `RegistryCall`, and the variable parts of its path."""
+"""A route is called with a `RegistryCall`, followed by the variable segments of its path."""
 Document = dict[str, Any]
 
 SUBJECT_CHARACTERS_MAX: Final = 1000
 
 
 class RegistryRoutes:
-    """The routes of one module, by method and path. `{}` in a path is any one part."""
+    """This collects one module's routes by method and path. `{}` in a path matches any one
+    segment."""
 
     def __init__(self) -> None:
         self.table: list[tuple[str, str, Route]] = []
 
     def add(self, method: str, *paths: str) -> Callable[[Route], Route]:
-        """A decorator."""
+        """Return a decorator that registers a route for this method at each of the paths."""
 
         def added(route: Route) -> Route:
             self.table += [(method, path, route) for path in paths]
@@ -49,19 +50,20 @@ class RegistryRoutes:
 
 
 class Verbatim(str):
-    """A response that is not encoded as JSON."""
+    """A route returns this string type to have its text sent as it is, without JSON encoding."""
 
     __slots__ = ()
 
 
 def unsupported(what: str, code: Code = Code.NOT_PERMITTED) -> RegistryRefusal:
-    """The error for a feature of Confluent's registry that this one lacks."""
+    """Build the error for a feature of Confluent's registry that this one lacks."""
     return RegistryRefusal(code, f"This registry does not support {what}.")
 
 
 @dataclass(slots=True)
 class RegistryCall:
-    """Its methods raise RegistryRefusal."""
+    """A call is one HTTP request to the registry. Its methods raise RegistryRefusal to reject
+    it."""
 
     registry: RegistryInstance
     permissions: SubjectPermissions
@@ -69,25 +71,26 @@ class RegistryCall:
     query: dict[str, list[str]]
     body: bytes
     context: str | None = None
-    """That of a path that begins with /contexts/NAME."""
+    """This is the schema context if the path begins with /contexts/NAME, and otherwise None."""
 
     def text(self, name: str) -> str:
-        """A parameter of the query, or an empty text."""
+        """Return a query parameter, or an empty string if it is absent."""
         return self.query[name][0] if name in self.query else ""
 
     def flag(self, name: str) -> bool:
-        """Python's clients write `True`."""
+        """Return whether a query parameter is "true" in any case, since Python's clients send
+        `True`."""
         return self.text(name).lower() == "true"
 
     def page(self, items: Iterable[T], limit_max: int = NUMBER_MAX) -> list[T]:
-        """The items that `offset` and `limit` select."""
+        """Return the items that the query parameters `offset` and `limit` select."""
         offset, limit = number(self.text("offset") or "0"), number(self.text("limit") or "-1")
         if offset is None or limit is None or offset < 0:
             raise RegistryRefusal(Code.BAD_REQUEST, "offset and limit must be whole numbers.")
         return list(islice(items, offset, offset + (limit if 0 < limit < limit_max else limit_max)))
 
     def decoded(self, shape: type[T]) -> T:
-        """The body."""
+        """Parse the request's JSON body, and validate it as the type `shape`."""
         try:
             return msgspec.json.decode(self.body.removeprefix(BOM_UTF8), type=shape, strict=False)
         except msgspec.ValidationError as error:
@@ -96,24 +99,27 @@ class RegistryCall:
             raise RegistryRefusal(Code.BAD_REQUEST, f"The request is not JSON: {error}") from error
 
     def qualified(self, given: str) -> str:
-        """A subject in the context of the path, unless it names its own."""
+        """Prefix a subject with the context from the URL's path, unless the subject names its
+        own."""
         return names.within(self.context or names.DEFAULT, given.removeprefix(names.ANY))
 
     def prefix(self, default: str = "") -> str:
-        """The query's `subjectPrefix`, for `names.has_prefix`."""
+        """Return the query's `subjectPrefix`, qualified with its context for `names.has_prefix`."""
         is_given = "subjectPrefix" in self.query or self.context is not None
         given = self.text("subjectPrefix") if is_given else default
         return given if given.startswith(names.ANY) else self.qualified(given)
 
     async def permitted(self, subject: str, need: RequiredOperations) -> str:
-        """The subject, if its name is valid and the user has this permission on it."""
+        """Validate a subject's name and the user's permission on it, and return the subject."""
         check_subject(subject)
         await self.permissions.require(self.user, need, subject)
         return subject
 
     async def subject(self, given: str, need: RequiredOperations) -> tuple[str, RegistryState]:
-        """The subject that a path means, and the current state. Of an alias, the user needs this
-        permission on both names."""
+        """Resolve a subject from the URL's path, and return it with the registry's current state.
+
+        For an alias, the user needs the permission on both the alias and its target.
+        """
         name = await self.permitted(self.qualified(given), need)
         state = await (
             self.current() if need is RequiredOperations.READ else self.registry.before_change()
@@ -122,15 +128,16 @@ class RegistryCall:
         return name if target == name else await self.permitted(target, need), state
 
     async def readable(self, subjects: Iterable[str]) -> list[str]:
-        """Those that the user may read."""
+        """Return the subjects, among those given, that the user may read."""
         return await self.permissions.allowed(self.user, RequiredOperations.READ, subjects)
 
     async def current(self) -> RegistryState:
-        """The state with all that has been acknowledged."""
+        """Return the registry's state, including every change that has been acknowledged."""
         return await self.registry.reader.current()
 
     async def recent(self) -> RegistryState:
-        """The state for what never changes. It does not depend on brokers."""
+        """Return a possibly stale state, for immutable data. This works while the brokers are
+        down."""
         reader = self.registry.reader
         if not reader.may_answer_by_id:
             with trio.move_on_after(SILENCE_S):
@@ -138,7 +145,7 @@ class RegistryCall:
         return reader.state
 
     async def best(self) -> RegistryState:
-        """The current state, or the recent one if brokers do not respond."""
+        """Return the current state, or the last known one if the brokers do not respond."""
         reader = self.registry.reader
         if not reader.is_cut_off:
             with trio.move_on_after(SILENCE_S), suppress(ClientError):
@@ -146,13 +153,14 @@ class RegistryCall:
         return reader.state
 
     async def schema_text(self, schema: StoredSchema) -> str:
-        """In the `format` of the query."""
+        """Return a schema's text in the format that the query parameter `format` requests."""
         if (name := self.text("format")) == "logical":
             raise unsupported("format=logical")
         return await self.registry.formatted(schema, name) if name else schema.value.schema
 
     async def described(self, version: SubjectVersion) -> Document:
-        """A version, in the `format` of the query."""
+        """Build the JSON document of a subject's version, with its schema in the requested
+        format."""
         own = {"subject": version.subject, "version": version.number, "id": version.schema.id}
         rest = content(version.schema.value, version.schema.guid)
         rest["schema"] = await self.schema_text(version.schema)
@@ -160,7 +168,7 @@ class RegistryCall:
 
 
 def content(value: SchemaValue, guid: bytes) -> Document:
-    """What all responses say about a schema."""
+    """Return the JSON fields that every response about a schema has."""
     document: Document = {"guid": UUID(bytes=guid), "schemaType": value.schema_type or "AVRO"}
     if value.references:
         document["references"] = value.references
@@ -173,7 +181,7 @@ def content(value: SchemaValue, guid: bytes) -> Document:
 
 
 def context_name(given: str) -> str:
-    """Of `staging`, `.staging` or `:.staging:`."""
+    """Normalize a context's name: `staging`, `.staging` and `:.staging:` all give `.staging`."""
     name = given.removeprefix(":").removesuffix(":")
     if ":" in name:
         raise RegistryRefusal(
@@ -183,7 +191,7 @@ def context_name(given: str) -> str:
 
 
 def check_subject(subject: str, *, may_be_scope: bool = False) -> None:
-    """`may_be_scope`: a context without a name is valid too."""
+    """Raise RegistryRefusal for an invalid subject. `may_be_scope` also allows a bare context."""
     if len(subject) > SUBJECT_CHARACTERS_MAX:
         text = f"A subject has at most {SUBJECT_CHARACTERS_MAX} characters."
         raise RegistryRefusal(Code.INVALID_SUBJECT, text)
@@ -197,7 +205,7 @@ def check_subject(subject: str, *, may_be_scope: bool = False) -> None:
 
 
 def number(text: str) -> int | None:
-    """None unless it is a whole number of 32 bits."""
+    """Parse a signed 32-bit integer, or return None if the text is not one."""
     digits = text.removeprefix("-")
     if digits.isascii() and digits.isdigit() and len(digits) <= 10 and int(digits) <= NUMBER_MAX:
         return int(text)
@@ -205,7 +213,7 @@ def number(text: str) -> int | None:
 
 
 def version_number(text: str) -> int:
-    """A number, or LATEST."""
+    """Parse a positive version number, or return `LATEST` for "latest" and -1."""
     found = LATEST if text.strip().lower() == "latest" else number(text.strip())
     if found is None or (found <= 0 and found != LATEST):
         raise RegistryRefusal(

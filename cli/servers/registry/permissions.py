@@ -1,8 +1,8 @@
-"""Who may do what with a subject: whoever may do that with its topic, as the brokers say.
+"""Authorize operations on a subject by the user's ACLs on its topic, which the brokers evaluate.
 
-`orders-key` and `orders-value` belong to the topic `orders`, which need not exist, in every
-context. All other subjects, and the settings for all or for a context, belong to the
-registry's own topic.
+`orders-key` and `orders-value` belong to the topic `orders` in every context, and that topic need
+not exist. All other subjects, and the global and per-context settings, belong to the registry's own
+topic.
 """
 
 from __future__ import annotations
@@ -25,16 +25,16 @@ from partitions.registry.codes import Code, RegistryRefusal
 from partitions.registry.reader import SILENCE_S
 
 KEPT_S: Final = 5.0
-"""A change of ACLs takes this long. While no broker responds, the last answer counts."""
+"""Permissions are cached this long. While no broker responds, the cached ones stay valid."""
 TOPICS_MAX: Final = 50_000
-"""Answers that are kept for one user."""
+"""A user's cache of permissions is cleared when it has more topics than this."""
 _TOPICS_AT_ONCE: Final = 1000
 _OPERATIONS: Final = {"Read": 3, "Write": 4, "Delete": 6, "AlterConfigs": 11}
-"""Kafka's numbers."""
+"""These are Kafka's codes for the ACL operations."""
 
 
 class RequiredOperations(Enum):
-    """Any of these operations is enough."""
+    """Each kind of access lists ACL operations on the topic, of which the user needs any one."""
 
     READ = ("Read", "Write")
     REGISTER = ("Write",)
@@ -46,20 +46,22 @@ class RequiredOperations(Enum):
 
 
 class SubjectPermissions:
-    """The brokers' recent answers. Without authentication, everybody may do everything."""
+    """This checks and caches users' permissions. Without authentication, everything is allowed."""
 
     def __init__(self, own_topic: str) -> None:
         self._own_topic = own_topic
         self._known: WeakKeyDictionary[WebUser, dict[str, tuple[int, float]]] = WeakKeyDictionary()
-        """By topic: the bits of the operations, and until when they count."""
+        """For each user and topic, this holds the bit set of allowed operations and its expiry
+        time."""
 
     def topic_of(self, subject: str | None) -> str:
-        """The topic whose ACLs decide."""
+        """Return the topic whose ACLs govern a subject. None stands for the registry as a whole."""
         topic, _, part = names.split(subject or "")[1].rpartition("-")
         return topic if part in ("key", "value") and not name_fault(topic) else self._own_topic
 
     async def require(self, user: WebUser, need: RequiredOperations, subject: str | None) -> None:
-        """Raises RegistryRefusal, and ClientError if no broker can tell."""
+        """Raise RegistryRefusal if the user lacks the permission, or ClientError if it is
+        unknown."""
         if user.authenticator is not None and not await self.allowed(user, need, [subject or ""]):
             what = "the registry" if subject is None else f"the subject {subject}"
             raise RegistryRefusal(
@@ -71,7 +73,7 @@ class SubjectPermissions:
     async def allowed(
         self, user: WebUser, need: RequiredOperations, subjects: Iterable[str]
     ) -> list[str]:
-        """Those of the subjects that the user has this permission on."""
+        """Return the subjects, among those given, on which the user has this permission."""
         if user.authenticator is None:
             return list(subjects)
         topics = {subject: self.topic_of(subject) for subject in subjects}
@@ -79,6 +81,8 @@ class SubjectPermissions:
         if len(known) > TOPICS_MAX:
             known = self._known[user] = {}
         asked = sorted({each for each in topics.values() if known.get(each, (0, -inf))[1] < now_s})
+        # An unknown topic needs a broker's response. Expired entries are extended before they are
+        # refreshed, so that during an outage only one request in every `KEPT_S` waits for them.
         if any(each not in known for each in asked):
             await _ask(user, asked, known)
         elif asked:

@@ -1,4 +1,7 @@
-"""The routes under /schemas: schemas by id and guid. A user may read those of readable subjects."""
+"""The routes under /schemas look schemas up by id or GUID.
+
+A user may read a schema if the user may read any subject that has it.
+"""
 
 from __future__ import annotations
 
@@ -19,9 +22,9 @@ from partitions.registry.codes import Code, RegistryRefusal
 from partitions.registry.state import RegistryState, StoredSchema, SubjectVersion
 
 SCHEMAS_MAX: Final = 1000
-"""In one response, as in Confluent's registry."""
+"""One response has at most this many schemas, as in Confluent's registry."""
 TEXT_MAX: Final = 64 * 1024 * 1024
-"""Of these together."""
+"""The schemas in one response may have at most this many characters in total."""
 
 routes = RegistryRoutes()
 
@@ -33,7 +36,12 @@ async def _find(
     *,
     is_current: bool = False,
 ) -> StoredSchema:
-    """What is known is answered without brokers. That it does not exist, only they can tell."""
+    """Return the first schema that `search` finds and the user may read.
+
+    Unless `is_current` is set, a known schema is served without the brokers. Reporting that a
+    schema does not exist always needs the current state, since another instance may just have added
+    it.
+    """
     found = () if is_current else search(await call.recent())
     found = found or search(await call.current())
     if not found:
@@ -90,7 +98,7 @@ async def _uses(call: RegistryCall, text: str) -> list[SubjectVersion]:
 
 @routes.add("GET", "/schemas/ids/{}")
 async def by_id(call: RegistryCall, text: str) -> Document:
-    """The request of every deserializer."""
+    """Return the schema with an id. Every deserializer sends this request."""
     schema = await _by_id(call, text, is_current=call.flag("fetchMaxId"))
     state, document = call.registry.reader.state, await _content(call, schema)
     if call.flag("fetchMaxId"):
@@ -106,33 +114,33 @@ async def by_id(call: RegistryCall, text: str) -> Document:
 
 @routes.add("GET", "/schemas/ids/{}/schema")
 async def text_by_id(call: RegistryCall, text: str) -> Verbatim:
-    """Only the schema's text."""
+    """Return only the text of the schema with an id."""
     return Verbatim(await call.schema_text(await _by_id(call, text)))
 
 
 @routes.add("GET", "/schemas/ids/{}/subjects")
 async def subjects_by_id(call: RegistryCall, text: str) -> list[str]:
-    """The subjects that have it."""
+    """List the subjects that use the schema with an id."""
     return call.page(dict.fromkeys(each.subject for each in await _uses(call, text)))
 
 
 @routes.add("GET", "/schemas/ids/{}/versions")
 async def versions_by_id(call: RegistryCall, text: str) -> list[Document]:
-    """The versions that have it."""
+    """List the subjects and versions that use the schema with an id."""
     uses = await _uses(call, text)
     return call.page({"subject": each.subject, "version": each.number} for each in uses)
 
 
 @routes.add("GET", "/schemas/guids/{}")
 async def by_guid(call: RegistryCall, text: str) -> Document:
-    """For records that have the guid in a header."""
+    """Return the schema with a GUID, for records that name their schema in a header."""
     guid = _guid(text)
     return await _content(call, await _find(call, text, lambda state: state.guids.get(guid, ())))
 
 
 @routes.add("GET", "/schemas/guids/{}/ids")
 async def ids_by_guid(call: RegistryCall, text: str) -> list[Document]:
-    """Each context has an id of its own for it."""
+    """List the ids of the schema with a GUID. Each context has its own id for the schema."""
     known = (await call.current()).guids.get(_guid(text), ())
     found = sorted(known, key=lambda each: (each.context, each.id))
     return [
@@ -144,13 +152,14 @@ async def ids_by_guid(call: RegistryCall, text: str) -> list[Document]:
 
 @routes.add("GET", "/schemas/types")
 async def types(call: RegistryCall) -> Sequence[str]:
-    """The formats."""
+    """List the supported schema types."""
     return formats.TYPES
 
 
 @routes.add("GET", "/schemas")
 async def search(call: RegistryCall) -> list[Document]:
-    """The versions of all subjects with a prefix; with `aliases`, also if an alias has it."""
+    """List the versions of all subjects with a prefix. With `aliases`, an alias may match
+    instead."""
     state, prefix = await call.current(), call.prefix()
     aliases: dict[str, list[str]] = {}
     if call.flag("aliases"):

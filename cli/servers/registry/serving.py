@@ -1,4 +1,4 @@
-"""Runs one instance of the registry on trio: loads the topic, serves, and follows the topic."""
+"""Run one instance of the registry on trio: load its topic, serve HTTP, and follow the topic."""
 
 from __future__ import annotations
 
@@ -33,13 +33,13 @@ T = TypeVar("T")
 log = get_logger()
 
 FOLLOW_S: Final = 1.0
-"""Without requests, the topic is read so often: then the state is recent when the brokers fail."""
+"""The topic is polled this often even when idle, so that the state is recent if brokers fail."""
 REPAIR_S: Final = 60.0
-"""Between attempts to repair a topic that takes no writes, as while it is being mirrored."""
+"""A failed repair is retried after this time. A topic rejects writes while it is being mirrored."""
 THREADS: Final = 2
-"""For checks, and as many for look-ups."""
+"""Compatibility checks get this many threads, and look-ups get as many again."""
 WAIT_S: Final = 30.0
-"""For a free thread."""
+"""A request fails if it has waited this long for a free thread."""
 _AT_THE_START: Final = TRANSIENT | {
     ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,  # another instance is creating it
     ErrorCode.INVALID_REPLICATION_FACTOR,  # brokers are still starting
@@ -47,13 +47,13 @@ _AT_THE_START: Final = TRANSIENT | {
 
 
 class TrioHost:
-    """See `partitions.registry.registry.Host`."""
+    """This implements `partitions.registry.registry.Host` with trio's locks and threads."""
 
     def __init__(self) -> None:
         self._limiters = {kind: trio.CapacityLimiter(THREADS) for kind in (False, True)}
 
     def lock(self) -> trio.Lock:
-        """A new lock."""
+        """Create a lock for the registry's tasks."""
         return trio.Lock()
 
     async def blocking(self, work: Callable[[], T], *, is_check: bool = False) -> T:
@@ -72,9 +72,9 @@ class TrioHost:
 
 
 async def opened(logins: Logins, topic: str, replicas: int | None = None) -> RegistryInstance:
-    """An instance that has read the topic, which is created if need be. Raises Failed.
+    """Create the registry's topic if necessary, and return an instance that has read all of it.
 
-    It waits for brokers as long as `--timeout` says: they may be starting at the same time.
+    The brokers may be starting at the same time, so this waits up to `--timeout`. Raises Failed.
     """
     limit_s = logins.target.timeout_s
     try:
@@ -98,7 +98,7 @@ async def serve(
     replicas: int | None,
     on_ready: Callable[[RegistryState], None],
 ) -> None:
-    """Serve until cancelled."""
+    """Load the registry's topic, call `on_ready`, and serve the REST API until cancelled."""
     gc.disable()  # it would walk the growing state again and again
     try:
         registry = await opened(logins, topic, replicas)
@@ -132,7 +132,7 @@ async def _prepare(writer: RegistryWriter) -> None:
 
 
 async def _repair(registry: RegistryInstance) -> None:
-    """Do not wait for the next change: compaction may come first."""
+    """Repair the registry's topic as soon as that is due: compaction may precede the next write."""
     while True:
         await trio.sleep(FOLLOW_S)
         if repairs.due(registry.reader.state):

@@ -1,4 +1,4 @@
-"""The routes under /config and /mode, for all subjects or for one, and those about the server."""
+"""These routes serve /config and /mode, globally or for a subject, /contexts and /v1/metadata."""
 
 from __future__ import annotations
 
@@ -22,14 +22,14 @@ from partitions.registry.registry import UNSUPPORTED_SETTINGS
 from raftlog import __version__
 
 _LEVEL: Final = "compatibilityLevel"
-"""In a change, and in the response to it, its name is `compatibility`."""
+"""This is the level's name when it is read. A PUT and its response call it `compatibility`."""
 _POLICIES: Final = (None, "STRICT", "LENIENT")
 
 routes = RegistryRoutes()
 
 
 class _Settings(Struct, rename="camel"):
-    """None removes a setting."""
+    """This is the body of PUT /config. A null removes a setting, and an absent field keeps it."""
 
     compatibility: str | UnsetType | None = UNSET
     alias: str | UnsetType | None = UNSET
@@ -44,7 +44,10 @@ class _Mode(Struct):
 
 
 async def _subject(call: RegistryCall, given: str, need: RequiredOperations) -> str | None:
-    """None stands for the default context. Every user may read the settings of a context."""
+    """Validate and authorize the subject whose settings are meant. None is the default context.
+
+    Every user may read the settings of a context.
+    """
     subject = call.qualified(given)
     check_subject(subject, may_be_scope=True)
     if need is not RequiredOperations.READ or not names.is_scope(subject):
@@ -79,7 +82,8 @@ def _given_settings(call: RegistryCall) -> Config:
 
 @routes.add("GET", "/config", "/config/{}")
 async def config(call: RegistryCall, given: str = "") -> Config:
-    """With `defaultToGlobal`, those that are in effect."""
+    """Return a subject's own settings or, with `defaultToGlobal`, those that are in effect for
+    it."""
     subject, state = await _subject(call, given, RequiredOperations.READ), await call.current()
     if call.flag("defaultToGlobal"):
         return state.config(subject)
@@ -91,7 +95,7 @@ async def config(call: RegistryCall, given: str = "") -> Config:
 
 @routes.add("PUT", "/config", "/config/{}")
 async def update_config(call: RegistryCall, given: str = "") -> Config:
-    """Settings that are not named stay."""
+    """Change the settings that the body names, and keep all others."""
     subject, settings = (
         await _subject(call, given, RequiredOperations.CONFIGURE),
         _given_settings(call),
@@ -104,14 +108,14 @@ async def update_config(call: RegistryCall, given: str = "") -> Config:
 
 @routes.add("DELETE", "/config", "/config/{}")
 async def delete_config(call: RegistryCall, given: str = "") -> Config:
-    """Answers with the settings before."""
+    """Delete the settings of a subject or context, and return their previous values."""
     subject = await _subject(call, given, RequiredOperations.CONFIGURE)
     return await call.registry.writer.write(lambda state: changes.delete_config(state, subject))
 
 
 @routes.add("GET", "/mode", "/mode/{}")
 async def mode(call: RegistryCall, given: str = "") -> Document:
-    """With `defaultToGlobal`, the one that is in effect."""
+    """Return a subject's own mode or, with `defaultToGlobal`, the mode that is in effect for it."""
     subject, state = await _subject(call, given, RequiredOperations.READ), await call.current()
     found = (
         state.mode(subject) if call.flag("defaultToGlobal") else changes.own_mode(state, subject)
@@ -124,8 +128,11 @@ async def mode(call: RegistryCall, given: str = "") -> Document:
 
 @routes.add("PUT", "/mode", "/mode/{}")
 async def set_mode(call: RegistryCall, given: str = "") -> Document:
-    """Null removes it. An import chooses ids, which subjects share: it needs the permission for
-    all."""
+    """Set the mode of a subject or context, or remove the mode if it is null.
+
+    IMPORT lets clients choose ids, which all subjects share, so it also needs the permission to
+    configure the whole registry.
+    """
     subject = await _subject(call, given, RequiredOperations.CONFIGURE)
     given_mode = call.decoded(_Mode).mode
     name = None if given_mode is None else given_mode.upper()
@@ -142,7 +149,7 @@ async def set_mode(call: RegistryCall, given: str = "") -> Document:
 
 @routes.add("DELETE", "/mode", "/mode/{}")
 async def delete_mode(call: RegistryCall, given: str = "") -> Document:
-    """Answers with the mode before."""
+    """Delete the mode of a subject or context, and return the previous mode."""
     subject = await _subject(call, given, RequiredOperations.CONFIGURE)
     before = await call.registry.writer.write(
         lambda state: changes.delete_mode(state, subject, call.flag("recursive"))
@@ -152,14 +159,14 @@ async def delete_mode(call: RegistryCall, given: str = "") -> Document:
 
 @routes.add("GET", "/contexts")
 async def contexts(call: RegistryCall) -> list[str]:
-    """Their names."""
+    """List the names of the schema contexts that begin with the query's `contextPrefix`."""
     found = (await call.current()).context_names()
     return call.page(each for each in found if each.startswith(call.text("contextPrefix")))
 
 
 @routes.add("DELETE", "/contexts/{}")
 async def delete_context(call: RegistryCall, given: str) -> None:
-    """It must have no versions, not even soft-deleted ones."""
+    """Delete a schema context, which must have no versions, not even soft-deleted ones."""
     name = context_name(given)
     await call.permissions.require(call.user, RequiredOperations.DELETE, None)
     await call.registry.writer.write(lambda state: changes.delete_context(state, name))
@@ -167,7 +174,7 @@ async def delete_context(call: RegistryCall, given: str) -> None:
 
 @routes.add("GET", "/v1/metadata/id")
 async def cluster_id(call: RegistryCall) -> Document:
-    """Which brokers have the schemas."""
+    """Return the id of the Kafka cluster that stores the schemas."""
     cluster = (await call.user.client.metadata([])).cluster_id
     clusters = {"kafka-cluster": cluster, "schema-registry-cluster": "schema-registry"}
     return {"scope": {"path": [], "clusters": clusters}, "id": ""}
@@ -175,5 +182,5 @@ async def cluster_id(call: RegistryCall) -> Document:
 
 @routes.add("GET", "/v1/metadata/version")
 async def version(call: RegistryCall) -> Document:
-    """The release of quorate."""
+    """Return the version of quorate that serves this registry."""
     return {"version": __version__, "commitId": ""}

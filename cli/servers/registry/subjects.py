@@ -1,4 +1,4 @@
-"""The routes under /subjects and /compatibility: versions, registration, look-up, deletion."""
+"""The routes under /subjects and /compatibility list, register, check and delete versions."""
 
 from __future__ import annotations
 
@@ -43,7 +43,8 @@ class _Body(Struct, rename="camel"):
 
 
 async def _draft(call: RegistryCall, subject: str, *, may_inherit: bool = False) -> SchemaDraft:
-    """The schema in the body. The user must be allowed to read what it refers to."""
+    """Validate the schema in the request's body. The user must be allowed to read its
+    references."""
     body = call.decoded(_Body)
     if body.rule_set and any(body.rule_set.values()):
         raise unsupported("rules (ruleSet)", Code.INVALID_RULE_SET)
@@ -69,7 +70,11 @@ async def _draft(call: RegistryCall, subject: str, *, may_inherit: bool = False)
 
 
 async def _version(call: RegistryCall, given: str, text: str) -> SubjectVersion:
-    """Deserializers also need the versions that a schema refers to, even without brokers."""
+    """Return the subject's version that the URL names.
+
+    A version that another schema refers to is served even while the brokers are down, because
+    deserializers need it.
+    """
     subject, number = (
         await call.permitted(call.qualified(given), RequiredOperations.READ),
         version_number(text),
@@ -92,7 +97,7 @@ async def _version(call: RegistryCall, given: str, text: str) -> SubjectVersion:
 
 @routes.add("GET", "/subjects")
 async def subjects(call: RegistryCall) -> list[str]:
-    """Those that the user may read."""
+    """List the subjects that the user may read."""
     state, prefix = await call.current(), call.prefix(names.ANY)
     is_only_deleted = call.flag("deletedOnly")
     is_any = call.flag("deleted") and not is_only_deleted
@@ -107,7 +112,7 @@ async def subjects(call: RegistryCall) -> list[str]:
 
 @routes.add("GET", "/subjects/{}/versions")
 async def versions(call: RegistryCall, given: str) -> list[int]:
-    """Their numbers."""
+    """List the version numbers of a subject."""
     subject, state = await call.subject(given, RequiredOperations.READ)
     is_only_deleted, has_signs = call.flag("deletedOnly"), call.flag("deletedAsNegative")
     deleted = call.flag("deleted") or is_only_deleted or has_signs
@@ -121,19 +126,19 @@ async def versions(call: RegistryCall, given: str) -> list[int]:
 
 @routes.add("GET", "/subjects/{}/versions/{}")
 async def version(call: RegistryCall, given: str, text: str) -> Document:
-    """By its number, or `latest`."""
+    """Return one version of a subject, selected by its number or by `latest`."""
     return await call.described(await _version(call, given, text))
 
 
 @routes.add("GET", "/subjects/{}/versions/{}/schema")
 async def version_text(call: RegistryCall, given: str, text: str) -> Verbatim:
-    """Only the schema's text."""
+    """Return only the schema text of one version of a subject."""
     return Verbatim(await call.schema_text((await _version(call, given, text)).schema))
 
 
 @routes.add("GET", "/subjects/{}/versions/{}/referencedby")
 async def referenced_by(call: RegistryCall, given: str, text: str) -> list[int]:
-    """The ids of the schemas that refer to a version."""
+    """List the ids of the schemas that refer to a version."""
     (subject, state), number = (
         await call.subject(given, RequiredOperations.READ),
         version_number(text),
@@ -146,7 +151,7 @@ async def referenced_by(call: RegistryCall, given: str, text: str) -> list[int]:
 
 @routes.add("GET", "/subjects/{}/metadata")
 async def latest_with_metadata(call: RegistryCall, given: str) -> Document:
-    """The latest version with these properties."""
+    """Return a subject's latest version whose metadata has the query's `key` and `value` pairs."""
     subject, state = await call.subject(given, RequiredOperations.READ)
     wanted = set(zip(call.query.get("key", ()), call.query.get("value", ()), strict=False))
     found = changes.versions_of(state, subject, deleted=call.flag("deleted"))
@@ -159,7 +164,7 @@ async def latest_with_metadata(call: RegistryCall, given: str) -> Document:
 
 @routes.add("POST", "/subjects/{}/versions")
 async def register(call: RegistryCall, given: str) -> Document:
-    """The request of a serializer that registers its schema."""
+    """Register a schema under a subject, as serializers with `auto.register.schemas` do."""
     subject, state = await call.subject(given, RequiredOperations.REGISTER)
     if call.flag("force"):
         raise unsupported("force=true when registering; set the compatibility level NONE instead")
@@ -174,7 +179,7 @@ async def register(call: RegistryCall, given: str) -> Document:
 
 @routes.add("POST", "/subjects/{}")
 async def look_up(call: RegistryCall, given: str) -> Document:
-    """The request of a serializer that does not."""
+    """Find a schema among a subject's versions, as serializers that do not register schemas do."""
     subject, state = await call.subject(given, RequiredOperations.READ)
     draft, deleted = await _draft(call, subject), call.flag("deleted")
     found = await call.registry.look_up(subject, draft, deleted=deleted, current=state)
@@ -183,7 +188,8 @@ async def look_up(call: RegistryCall, given: str) -> Document:
 
 @routes.add("POST", "/compatibility/subjects/{}/versions", "/compatibility/subjects/{}/versions/{}")
 async def check(call: RegistryCall, given: str, text: str | None = None) -> Document:
-    """With `verbose`, also an invalid schema is an answer, and not an error."""
+    """Check a schema's compatibility. With `verbose`, an invalid one is a verdict and not an
+    error."""
     subject, _ = await call.subject(given, RequiredOperations.READ)
     number = None if text is None else version_number(text)
     try:
@@ -198,7 +204,7 @@ async def check(call: RegistryCall, given: str, text: str | None = None) -> Docu
 
 @routes.add("DELETE", "/subjects/{}")
 async def delete_subject(call: RegistryCall, given: str) -> list[int]:
-    """Answers with the numbers of its versions."""
+    """Delete a subject, softly unless `permanent` is set, and return its version numbers."""
     (subject, _), permanent = (
         await call.subject(given, RequiredOperations.DELETE),
         call.flag("permanent"),
@@ -210,7 +216,7 @@ async def delete_subject(call: RegistryCall, given: str) -> list[int]:
 
 @routes.add("DELETE", "/subjects/{}/versions/{}")
 async def delete_version(call: RegistryCall, given: str, text: str) -> int:
-    """Answers with its number."""
+    """Delete one version, softly unless `permanent` is set, and return its number."""
     (subject, _), number = (
         await call.subject(given, RequiredOperations.DELETE),
         version_number(text),
@@ -222,5 +228,5 @@ async def delete_version(call: RegistryCall, given: str, text: str) -> int:
 
 @routes.add("POST", "/subjects/{}/versions/{}/tags")
 async def tags(call: RegistryCall, given: str, text: str) -> None:
-    """Refused."""
+    """Reject the request, because this registry cannot change the tags in a schema."""
     raise unsupported("changing the tags in a schema")

@@ -1,4 +1,4 @@
-"""Where a server listens. This module imports little, so that `--help` can use it."""
+"""Describe where a web server listens. This module imports little, so that `--help` stays fast."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from raftlog.addresses import Address
 
 @dataclass(frozen=True, slots=True)
 class WebListener:
-    """Where and how a command listens."""
+    """These are a web server's options for its address, TLS and safety checks."""
 
     address: Address
     tls_cert: Path | None = None
@@ -19,5 +19,5 @@ class WebListener:
     unsafe_no_tls: bool = False
     unsafe_no_authentication: bool = False
     descriptor: int | None = None
-    """A listening socket of the parent, instead of `address`."""
+    """If set, the server uses this listening socket of its parent instead of binding `address`."""
     stop_with_stdin: bool = False

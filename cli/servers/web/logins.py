@@ -1,7 +1,7 @@
-"""Turns the Kafka credentials of a user into a client of the cluster, which acts as that user.
+"""Turn a web user's Kafka credentials into a client of the cluster that acts as that user.
 
-Brokers check the credentials: a login here is a login there. It is repeated every minute of use,
-so that a password that was changed or deleted ends here too.
+The brokers check the credentials: logging in here means authenticating to a broker. That is
+repeated after every minute of use, so that a changed or deleted password stops working here too.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ from partitions.tools.target import Target, step_s
 
 CHECKED_S: Final = 60.0
 GREETING_S: Final = 3.0
-"""For a login at one broker, before the next one is tried."""
+"""Authenticating to one broker may take this long before the next broker is tried."""
 USERS_MAX: Final = 1000
 LOGINS_AT_ONCE: Final = 8
 CREDENTIAL_CHARACTERS_MAX: Final = 32 * 1024
@@ -36,25 +36,28 @@ TOKENS: Final = "OAUTHBEARER"
 
 
 class LoginRefused(Exception):
-    """Credentials are missing or wrong. `str` gives a sentence."""
+    """This is raised for missing or wrong credentials. Its message is a sentence for the user."""
 
 
 @dataclass(eq=False)
 class WebUser:
-    """Somebody whose credentials the brokers have accepted. Without logins, everybody."""
+    """This is a user whose credentials the brokers have accepted, with a client that uses them.
+
+    Without authentication, one anonymous user stands for everybody.
+    """
 
     name: str
-    """Empty without logins, and for a token."""
+    """The name is empty for the anonymous user, and for a user who logged in with a token."""
     network: Network
     client: Client
     authenticator: Authenticator | None = field(default=None, repr=False)
     checked_s: float = 0.0
     is_refused: bool = False
-    """The brokers no longer accept the credentials."""
+    """This becomes true when the brokers no longer accept the user's credentials."""
 
 
 def network(target: Target, security: Security | None = None) -> Network:
-    """trio's sockets with the target's settings, or with this security instead of theirs."""
+    """Return a `Network` on trio's sockets, with `security` or else the target's TLS and SASL."""
     return TrioSockets(
         dict(target.client_settings).get("client.id", connecting.CLIENT_ID),
         connecting.security(target) if security is None else security,
@@ -67,12 +70,13 @@ _sockets = network
 
 
 class Logins:
-    """The users of one cluster."""
+    """This authenticates web users against one cluster, and caches a Kafka client for each."""
 
     def __init__(
         self, target: Target, network: Callable[[Security], Network] | None = None
     ) -> None:
-        """Users get the target's TLS and mechanism. Raises Invalid if these are wrong."""
+        """Users get the target's TLS settings and SASL mechanism. Raises Invalid if those are
+        wrong."""
         self.target = target
         self._network = network or partial(_sockets, target)
         settings = dict(target.client_settings)
@@ -90,17 +94,18 @@ class Logins:
         )
         self.anonymous = self._user("", None)
         self._known: dict[bytes, WebUser] = {}
-        """By a digest of the credentials, the least recently used first."""
+        """Users are cached by a keyed digest of their credentials, least recently used first."""
         self._key = secrets.token_bytes(32)
         self._turns = trio.Semaphore(LOGINS_AT_ONCE)
 
     @property
     def tls(self) -> Security:
-        """The target's TLS, without a login."""
+        """Return the target's TLS settings, without any SASL credentials."""
         return self._security
 
     def own(self) -> Client:
-        """A new client with all settings of the target, also its login."""
+        """Create a client that authenticates with the server's own credentials, and not a
+        user's."""
         return self._client(self._network(connecting.security(self.target)))
 
     def close(self) -> None:
@@ -114,7 +119,8 @@ class Logins:
         self._known = {key: each for key, each in self._known.items() if each is not user}
 
     async def of_header(self, authorization: str | None) -> WebUser:
-        """The user of an Authorization header, Basic or Bearer. Raises as `log_in`."""
+        """Return the user of a Basic or Bearer Authorization header. Raises the errors of
+        `log_in`."""
         if not self.required:
             return self.anonymous
         scheme, _, text = (authorization or "").partition(" ")
@@ -129,15 +135,19 @@ class Logins:
         return await self.log_in(name, password)
 
     async def log_in(self, name: str, password: str) -> WebUser:
-        """With OAUTHBEARER, the password is a token. Raises LoginRefused, and ClientError if no
-        broker can tell."""
+        """Authenticate a user to the brokers. With OAUTHBEARER, `password` is the token.
+
+        Raises LoginRefused for wrong credentials, and ClientError if no broker responds.
+        """
         return await self._logged_in(
             self.mechanism, "" if self.mechanism == TOKENS else name, password
         )
 
     async def check(self, user: WebUser) -> None:
-        """Raises LoginRefused if the brokers no longer accept the user. While none responds, the
-        last answer counts."""
+        """Authenticate a user again if that is due, and raise LoginRefused if the brokers refuse.
+
+        While no broker responds, the user stays logged in.
+        """
         now_s = user.network.now_s()
         if (
             user.authenticator is not None
@@ -153,6 +163,7 @@ class Logins:
 
     async def _logged_in(self, mechanism: str, name: str, secret: str) -> WebUser:
         both = f"{name}{secret}"
+        # NUL separates the fields of PLAIN and of the digest below, and \x01 those of OAUTHBEARER.
         if not secret or len(both) > CREDENTIAL_CHARACTERS_MAX or "\0" in both or "\1" in both:
             raise _refusal(mechanism)
         key = hmac.digest(self._key, f"{mechanism}\0{name}\0{secret}".encode(), "sha256")
@@ -179,7 +190,8 @@ class Logins:
         return Client(own, self.target.bootstrap, timeout_s=self.target.timeout_s)
 
     async def _is_accepted(self, user: WebUser, authenticator: Authenticator) -> bool:
-        """One broker's refusal is enough: each further one would count as another failed login."""
+        """Try the brokers in turn. One rejection is final: each further one would count as a
+        failure."""
         errors, addresses = [], user.client.routes.in_turn()
         limit_s = self.target.timeout_s
         if len(addresses) > 1:

@@ -1,4 +1,4 @@
-"""Opens the port of a command that serves HTTP, and runs the command until a signal."""
+"""Open the port of a command that serves HTTP, and run the command until a signal stops it."""
 
 from __future__ import annotations
 
@@ -28,30 +28,35 @@ BACKLOG: Final = 1024
 
 @dataclass(frozen=True, slots=True)
 class Port:
-    """A socket that listens."""
+    """This is a web server's listening socket, with its TLS context and accepted host names."""
 
     socket: socket.socket
     address: Address
     tls: TlsContext | None = None
     hosts: tuple[str, ...] = ()
-    """Those of `--allow-host`."""
+    """These are the additional host names that `--allow-host` accepts."""
     boundary: Boundary = field(default_factory=plain_boundary)
-    """Of its requests, and of the periodic tasks of its process."""
+    """This contains unexpected exceptions of requests and periodic tasks, so the process
+    survives."""
 
     @property
     def is_tls(self) -> bool:
-        """Whether it serves HTTPS."""
+        """Return whether the port serves HTTPS."""
         return self.tls is not None
 
     @property
     def url(self) -> str:
-        """Without a slash at the end."""
+        """Return the server's base URL, without a trailing slash."""
         return f"{'https' if self.tls else 'http'}://{self.address}"
 
 
 @contextmanager
 def listening(listener: WebListener, *, has_authentication: bool) -> Iterator[Port]:
-    """The open port. Raises Failed, also if it would serve other machines unprotected."""
+    """Open the listening port for the duration of the block. Raises Failed if that is impossible.
+
+    An address that other machines can reach needs TLS and authentication, unless the unsafe options
+    waive them.
+    """
     tls = _tls(listener)
     if listener.descriptor is None:
         _check_protection(listener, has_authentication)
@@ -107,7 +112,8 @@ def _listen(listener: WebListener) -> socket.socket:
 
 
 def run(main: Callable[[], Awaitable[object]]) -> None:
-    """Run `main` until it ends, or until SIGINT or SIGTERM. Raises a task's Failed."""
+    """Run `main` on trio until it returns, or until SIGINT or SIGTERM. A task's Failed is
+    unwrapped."""
 
     async def until_signal() -> None:
         with trio.open_signal_receiver(signal.SIGINT, signal.SIGTERM) as signals:

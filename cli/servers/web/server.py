@@ -1,8 +1,9 @@
-"""Serves an ASGI application over HTTP/1.1, with h11 on trio: one task for each connection.
+"""Serve an ASGI application over HTTP/1.1, with h11 on trio and one task for each connection.
 
 A request's body is read before the application is called. Unlike in other servers, `path` stays
 percent-encoded, because names of groups and subjects have slashes. There are no WebSockets and no
-lifespan events. An unexpected exception ends its request and connection, and `HEALTH_PATH` tells.
+lifespan events. An unexpected exception fails its request, closes the connection, and is reported
+at `HEALTH_PATH`.
 """
 
 from __future__ import annotations
@@ -30,19 +31,22 @@ Receive = Callable[[], Awaitable[Message]]
 Send = Callable[[Message], Awaitable[None]]
 Application = Callable[[Message, Receive, Send], Awaitable[None]]
 Refusal = Callable[[int, str], tuple[str, bytes]]
-"""The content type and the body for a status and a sentence."""
+"""A `Refusal` turns a status and a message into the content type and body of an error response."""
 
 HEALTH_PATH: Final = b"/healthz"
 HEAD_BYTES_MAX: Final = 64 * 1024
 BODY_BYTES_MAX: Final = 1024 * 1024
 BODIES_BYTES_MAX: Final = 256 * 1024 * 1024
-"""Of all requests together."""
+"""The bodies of all requests in progress may take this many bytes in total."""
 CONNECTIONS_MAX: Final = 1000
 IDLE_S: Final = 120.0
-"""For the head of the next request, for its body, and for each part of a response."""
+"""This timeout applies to a request's headers, to its body, and to each piece of a response."""
 SWEEP_S: Final = 5.0
 LINGER_S: Final = 2.0
-"""Closing with unread input would reset the connection before the client has read the refusal."""
+"""After rejecting a request, the server drains its input for this long before it closes.
+
+Closing with unread input would reset the connection before the client has read the error.
+"""
 PAUSE_S: Final = 0.1
 _PART_BYTES: Final = 256 * 1024
 _GONE: Final = (trio.BrokenResourceError, trio.ClosedResourceError, trio.TooSlowError)
@@ -50,7 +54,7 @@ _PHRASES: Final = {status.value: status.phrase.encode() for status in HTTPStatus
 
 
 def as_text(status: int, sentence: str) -> tuple[str, bytes]:
-    """The default `Refusal`."""
+    """Format an error response as plain text. This is the default `Refusal`."""
     return "text/plain; charset=utf-8", f"{sentence}\n".encode()
 
 
@@ -61,18 +65,18 @@ class _Refused(Exception):
 
 @dataclass
 class _Server:
-    """What the connections share."""
+    """This is the state that all connections of one HTTP server share."""
 
     app: Application
     port: Port
     body_bytes_max: int
     refusal: Refusal
     hosts: frozenset[str] | None
-    """None: any."""
+    """These are the accepted names in the Host header. None accepts any."""
     connections: int = 0
     body_bytes: int = 0
     idle: dict[trio.CancelScope, float] = field(default_factory=dict)
-    """Since when they wait for a request, the oldest first. They make space for new ones."""
+    """This maps idle connections to when they became idle. The oldest is evicted for a new one."""
     sending: dict[trio.CancelScope, float] = field(default_factory=dict)
 
 
@@ -84,10 +88,11 @@ async def serve(
     refusal: Refusal = as_text,
     any_host: bool = False,
 ) -> None:
-    """Serve until cancelled.
+    """Serve the ASGI application on the port until cancelled.
 
-    A foreign page can point its own name at this address, so requests for unknown names are
-    refused. With `any_host` that is only done on loopback, or if names are given.
+    Another site can point its own name at this address (DNS rebinding), so requests for unknown
+    host names are rejected. With `any_host`, that is only done on loopback or if `--allow-host` is
+    given.
     """
     names = frozenset(name.lower() for name in ("localhost", port.address.host, *port.hosts))
     is_open = any_host and not port.hosts and not is_loopback(port.address.host)
@@ -113,7 +118,10 @@ async def serve(
 
 
 async def _end_silent_ones(server: _Server) -> None:
-    """A time limit of its own for each read and write would cost a sixth of a small request."""
+    """Close the connections that have timed out, in a periodic sweep.
+
+    A separate timeout for each read and write would cost a sixth of a small request's time.
+    """
     while True:
         await trio.sleep(SWEEP_S)
         oldest_s = trio.current_time() - IDLE_S
@@ -154,7 +162,7 @@ def _is_known(header: bytes, names: frozenset[str]) -> bool:
 
 
 class _Connection:
-    """One connection, and the state of its current request."""
+    """This serves one HTTP connection, and holds the state of its current request."""
 
     def __init__(
         self, server: _Server, stream: trio.abc.Stream, peer: Any, scope: trio.CancelScope
@@ -232,7 +240,8 @@ class _Connection:
             raise _Refused(500, text) from error
 
     async def _tell_health(self) -> None:
-        """The status is 200 also when it is degraded: a probe must not end the process for that."""
+        """Report the server's health, with status 200 even if degraded, so that no probe restarts
+        it."""
         faults = self._server.port.boundary.faults()
         reasons = [fault.sentence() for fault in faults if fault.is_recent]
         health = {
@@ -278,6 +287,7 @@ class _Connection:
         if self._body is not None:
             body, self._body = self._body, None
             return {"type": "http.request", "body": body}
+        # The body was delivered, so a further call only waits for the client to disconnect.
         with suppress(*_GONE):
             while data := await self._stream.receive_some():
                 self._http.receive_data(bytes(data))  # the next request

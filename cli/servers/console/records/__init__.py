@@ -1,11 +1,11 @@
-"""Finds, shows and sends the records of a topic.
+"""This package searches, decodes and produces the records of a topic for the console.
 
 A search is a series of short steps. Each is one request of the browser, and the offsets that are
-left travel in its address (`cursors`). So the console keeps nothing for a search, and a search ends
-when its tab stops asking.
+left travel in its URL (`cursors`). So the console keeps no running search, and a search stops when
+its tab stops polling.
 
-`scan` makes a step: it decides which partition is fetched next, and merges the records by time.
-`chunks` reads one fetch, in a thread, and `cli.records.filters` says which of its records are
-wanted. `decoding` turns a key or a value into text, and `schemas` does that by its schema, and
-back. `sending` writes a record, and `placing` finds the partition of its key.
+`scan` runs a step: it decides which partition is fetched next, and merges the records by time.
+`chunks` reads one Fetch response in a thread, and `cli.records.filters` selects its records.
+`decoding` turns a key or a value into text, and `schemas` decodes and encodes with the schema
+registry. `sending` produces a record, and `placing` chooses the partition for its key.
 """

@@ -1,4 +1,7 @@
-"""The wanted records in the response to one Fetch. No I/O, so that it can run in a thread."""
+"""Extract the records that match a search from one Fetch response.
+
+The module does no I/O, so that it can run in a thread.
+"""
 
 from __future__ import annotations
 
@@ -27,9 +30,9 @@ VALUE_BYTES: Final = 64 * 1024
 KEY_BYTES: Final = 4 * 1024
 HEADER_FIELD_BYTES: Final = 256
 HEADERS_MAX: Final = 32
-"""What a list keeps of a record."""
+"""In a list of records, values, keys and headers are truncated to these limits."""
 DECODED_BYTES: Final = 8 * 1024 * 1024
-"""A chunk ends with the batch that takes it beyond this size without compression."""
+"""Reading a response stops after the batch that takes the decompressed size beyond this limit."""
 _CHECK_EVERY: Final = 256
 
 ABORTED: Final = "aborted"
@@ -37,19 +40,20 @@ UNDECIDED: Final = "undecided"
 
 
 class RecordField(NamedTuple):
-    """A key or a value, or its beginning."""
+    """This holds a record's key or value. `data` may be truncated, and `size` is the full
+    length."""
 
     data: bytes
     size: int
 
     @property
     def is_whole(self) -> bool:
-        """Whether nothing is cut off."""
+        """Return whether `data` is complete and not truncated."""
         return len(self.data) == self.size
 
 
 class FoundRecord(NamedTuple):
-    """A record. None is null."""
+    """This is a record that a search has found. A key or a value of None is Kafka's null."""
 
     partition: int
     offset: int
@@ -59,30 +63,31 @@ class FoundRecord(NamedTuple):
     headers: list[tuple[RecordField, RecordField | None]]
     header_count: int
     state: str | None
-    """Why consumers with read_committed do not get it."""
+    """This is why read_committed consumers do not get the record, or None if they do."""
     batch: BatchHeader
 
 
 class SearchCriteria(NamedTuple):
-    """What a search looks for."""
+    """These criteria select the records that a search returns, and its direction."""
 
     filter: Selector
     hidden: bool = False
-    """Also markers, and the records of aborted and open transactions."""
+    """If true, transaction markers and the records of aborted and open transactions are
+    included."""
     whole: bool = False
-    """Nothing is cut off."""
+    """If true, keys, values and headers are not truncated."""
     backward: bool = False
     until_ms: int | None = None
-    """Only records before this time are wanted."""
+    """If set, only records with an earlier timestamp match."""
 
     @property
     def is_filtered(self) -> bool:
-        """Whether a search may have to read many records for each one that it finds."""
+        """Return whether a search may have to read many records for each one that it finds."""
         return not self.filter.is_empty or self.until_ms is not None
 
 
 class ScannedBatch(NamedTuple):
-    """A batch, and the `state` of its records."""
+    """This is a fetched batch. `state` is why read_committed consumers skip it, or None."""
 
     header: BatchHeader
     data: memoryview
@@ -90,19 +95,23 @@ class ScannedBatch(NamedTuple):
 
 
 class ScannedChunk(NamedTuple):
-    """The result of reading some batches."""
+    """This is the result of searching the batches of one Fetch response."""
 
     found: list[FoundRecord]
-    """In the direction of the search."""
+    """These are the matching records, in the direction of the search."""
     reached: int
-    """Forward: the first offset that was not read. Backward: the last one that was."""
+    """This is the first unread offset in a forward search, and the lowest read one in a backward
+    one."""
     timestamp_ms: int | None
-    """Of the last batch that was read to its end."""
+    """This is the maximum timestamp of the last batch that was read completely, if known."""
     problem: str | None
 
 
 def batches_of(part: wire.fetch.PartitionData, *, decided: bool) -> list[ScannedBatch]:
-    """`decided`: it was fetched with read_committed. Raises KafkaError."""
+    """Split a partition's Fetch response into batches. Raises KafkaError for malformed data.
+
+    `decided` means that the fetch used read_committed, so that no batch is in an open transaction.
+    """
     data, end = memoryview(part.records or b""), 0
     while end + LENGTH_PREFIX_BYTES <= len(data):  # Apache Kafka may cut the last batch
         length = int.from_bytes(data[end + 8 : end + LENGTH_PREFIX_BYTES])
@@ -132,8 +141,11 @@ def read(
     limit: int,
     check: Callable[[], object],
 ) -> ScannedChunk:
-    """At most `limit` records with these offsets, of which the batches have all. `check` is called
-    often, and may raise. A batch that cannot be read is skipped, and named as the problem."""
+    """Return up to `limit` matching records in `offsets`, a range that `batches` must cover.
+
+    `check` is called often, and may raise to cancel the work. An unreadable batch is skipped, and
+    reported in the result's `problem`.
+    """
     found: list[FoundRecord] = []
     timestamp_ms, problem, decoded = None, None, 0
     for batch in reversed(batches) if wanted.backward else batches:
@@ -148,6 +160,7 @@ def read(
             size, records = _wanted_in(batch, offsets, wanted, check)
             cut = (_found(partition, record, batch, wanted.whole) for record in records)
             remaining = limit - len(found)
+            # A batch can only be parsed forward, so a backward search keeps its last matches.
             found += (
                 reversed(deque(cut, remaining)) if wanted.backward else list(islice(cut, remaining))
             )
@@ -166,7 +179,7 @@ def read(
 def _wanted_in(
     batch: ScannedBatch, offsets: range, wanted: SearchCriteria, check: Callable[[], object]
 ) -> tuple[int, Iterator[Record]]:
-    """The size of a batch without compression, and its wanted records."""
+    """Return the decompressed size of a batch, and an iterator over its matching records."""
     if batch.state and not wanted.hidden:
         return 0, iter(())
     if not crc_matches(batch.data, batch.header):

@@ -1,4 +1,4 @@
-"""How far a search is, as a word for an address."""
+"""Encode the progress of a record search as a string that fits into a URL."""
 
 from __future__ import annotations
 
@@ -12,7 +12,8 @@ import msgspec
 from cli.servers.console.records.scan import ScanSpan
 
 CHARACTERS_MAX: Final = 2000
-"""A longer one, of hundreds of partitions, stays in the console, and the address has its name."""
+"""A longer cursor, as for hundreds of partitions, stays in the console, and the URL has its
+hash."""
 KEPT_MAX: Final = 32
 _NAMED: Final = "~"
 _BYTES_MAX: Final = 8 * 1024 * 1024
@@ -24,17 +25,17 @@ _DECODER: Final = msgspec.json.Decoder(
 
 
 class Cursor(NamedTuple):
-    """What is left of a search."""
+    """A cursor holds the offsets that a search still has to read in each partition."""
 
     total: int
-    """The number of offsets at its start."""
+    """This is the number of offsets that the search had to read when it began."""
     spans: dict[int, ScanSpan]
     unknown: frozenset[int] = frozenset()
-    """The partitions that have no span yet, because they have not told their offsets."""
+    """These partitions have no span yet, because ListOffsets has failed for them so far."""
 
 
 def encode(cursor: Cursor, kept: dict[str, str]) -> str:
-    """`kept` has the user's long cursors."""
+    """Encode a cursor for a URL. A long one is stored in `kept`, the user's cache of cursors."""
     text = base64.urlsafe_b64encode(zlib.compress(msgspec.json.encode(cursor), 1)).decode()
     if len(text) <= CHARACTERS_MAX:
         return text
@@ -47,7 +48,7 @@ def encode(cursor: Cursor, kept: dict[str, str]) -> str:
 
 
 def decode(text: str, kept: dict[str, str]) -> Cursor | None:
-    """None if it is no cursor, or one that is not kept any more."""
+    """Decode a cursor, or return None if the text is invalid or was evicted from `kept`."""
     try:
         packed = base64.urlsafe_b64decode(kept.get(text, "") if text.startswith(_NAMED) else text)
         total, spans, unknown = _DECODER.decode(zlib.decompressobj().decompress(packed, _BYTES_MAX))

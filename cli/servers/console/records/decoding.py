@@ -17,10 +17,10 @@ from metadata.input.text import LAYOUT, printable
 
 VIEWS: Final = ("auto", "text", "json", "hex")
 SHOWN_BYTES: Final = 128 * 1024
-"""What a page shows of a key or a value."""
+"""A page shows at most this many bytes of a key or a value."""
 HEX_BYTES: Final = 16 * 1024
 DEPTH_MAX: Final = 32
-"""Deeper JSON is not indented: that would multiply its size."""
+"""JSON that is nested deeper is not indented, because that would multiply its size."""
 _STRING: Final = re.compile(rb'"(?:[^"\\]++|\\.)*+"')
 _BRACKET: Final = re.compile(rb"[\[\]{}]")
 _CONTROL: Final = re.compile(r"[\x00-\x08\x0b\x0c\x0e-\x1a\x1c-\x1f]")
@@ -28,19 +28,19 @@ _ASCII: Final = bytes(byte if 32 <= byte < 127 else ord(".") for byte in range(2
 
 
 class Shown(NamedTuple):
-    """A key or a value for people."""
+    """This is a record's key or value, formatted as text for a page."""
 
     kind: str
-    """How it was read, such as JSON."""
+    """This names the format in which the bytes were interpreted, such as JSON or hex."""
     text: str
     size: int
-    """The bytes of the whole key or value."""
+    """This is the size of the whole key or value in bytes, even if the text is truncated."""
     is_cut: bool = False
     note: str | None = None
-    """Why it is not shown as was asked for."""
+    """This explains why the data is not shown in the requested format."""
 
     def within(self, characters: int) -> Shown:
-        """Cut to this length."""
+        """Return a copy whose text is truncated to this many characters."""
         is_cut = self.is_cut or len(self.text) > characters
         return self._replace(text=self.text[:characters], is_cut=is_cut)
 
@@ -48,8 +48,11 @@ class Shown(NamedTuple):
 async def decode(
     visit: Visit, topic: str, field: str, data: RecordField, view: str, header: bytes | None
 ) -> Shown:
-    """The `field` "key" or "value" of a record, in one of VIEWS. Every record that a page shows
-    passes through here. `header` is the value of the header that may name its schema."""
+    """Format a record's key or value in one of `VIEWS`, using its schema if it has one.
+
+    Every record that a page shows passes through here. `field` is "key" or "value", and `header` is
+    the value of the record header that may name the schema.
+    """
     if view not in ("auto", "json"):
         return plain(data, view)
     found = await by_schema(visit, topic, field, data, header)
@@ -61,7 +64,7 @@ async def decode(
 
 
 def plain(field: RecordField, view: str = "auto", most: int = SHOWN_BYTES) -> Shown:
-    """By the first `most` bytes alone: as JSON, text or hex, whichever they are."""
+    """Format the first `most` bytes as JSON, text or hex, without consulting a schema."""
     data = field.data[:most]
     is_cut = len(data) < field.size
     text = None if view == "hex" else _text(data, is_cut)
@@ -80,13 +83,13 @@ def plain(field: RecordField, view: str = "auto", most: int = SHOWN_BYTES) -> Sh
 
 
 def integer(field: RecordField) -> str | None:
-    """With its type, if it looks like an Integer or a Long of Java's serializers."""
+    """Return a text such as "int32 7" if the bytes look like Java's serialized Integer or Long."""
     number = readable.integer(field.data) if field.is_whole else None
     return None if number is None else f"int{8 * field.size} {number}"
 
 
 def _text(data: bytes, is_cut: bool) -> str | None:
-    """None for binary data. A cut may go through a character."""
+    """Decode UTF-8, or return None for binary data. Truncated data may end within a character."""
     try:
         text = codecs.getincrementaldecoder("utf-8")().decode(data, final=not is_cut)
     except UnicodeDecodeError:
@@ -95,7 +98,7 @@ def _text(data: bytes, is_cut: bool) -> str | None:
 
 
 def _indented(data: bytes) -> bytes | None:
-    """Numbers and the order of names stay as they were written."""
+    """Indent JSON without changing its numbers or the order of its keys. Return None if invalid."""
     try:
         compact = msgspec.json.format(data, indent=0)
     except (msgspec.DecodeError, RecursionError):

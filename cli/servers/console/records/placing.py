@@ -1,6 +1,7 @@
-"""Chooses the partition of a key: that of its records, whichever producer has written them.
+"""Choose the partition for a key by finding the key's existing records.
 
-Producers' defaults differ, and a tombstone in another partition would delete nothing.
+Producers differ in their default partitioner, and a tombstone in the wrong partition would delete
+nothing.
 """
 
 from __future__ import annotations
@@ -21,22 +22,23 @@ MakeScan = Callable[[Mapping[int, ScanSpan], SearchCriteria], RecordScan]
 
 
 class WithKey(NamedTuple):
-    """The `Selector` of the records that have exactly this key."""
+    """This `Selector` matches the records that have exactly this key."""
 
     key: bytes
     is_empty: bool = False
 
     def may_be_in(self, records: bytes) -> bool:
-        """A key is stored in one piece."""
+        """Return False if a decompressed batch lacks the key's bytes, and so need not be parsed."""
         return self.key in records
 
     def wants(self, record: Record) -> bool:
-        """Whether it has the key."""
+        """Return whether the record has the wanted key."""
         return record.key == self.key
 
 
 class Placed(NamedTuple):
-    """A partition, and why it is that one."""
+    """This is the partition chosen for a key, with a sentence that explains the choice to the
+    user."""
 
     partition: int
     remark: str
@@ -49,12 +51,17 @@ async def place(
     scan: MakeScan,
     recent: Iterable[FoundRecord],
 ) -> Placed:
-    """`spans` has those of the `count` partitions that can be read, and `recent` some of their
-    records. Raises ViewRefused if the key has records in several partitions."""
+    """Return the partition that holds the key's records, or else that of the likeliest partitioner.
+
+    `spans` has the offsets of the readable ones among the topic's `count` partitions. `recent` is a
+    sample of records, from which the partitioner is guessed. Raises ViewRefused if the key has
+    records in several partitions.
+    """
     hashed = await trio.to_thread.run_sync(_likeliest_first, key, count, recent)
     holders: list[int] = []
     searched = 0
     with trio.move_on_after(SEARCH_S):
+        # Time may run out, so the partitions that the known partitioners choose are searched first.
         for number in dict.fromkeys([*hashed.values(), *spans]):
             if number in spans:
                 own = scan({number: spans[number]}, SearchCriteria(WithKey(key), backward=True))
@@ -78,7 +85,7 @@ async def place(
 
 
 def _likeliest_first(key: bytes, count: int, recent: Iterable[FoundRecord]) -> dict[str, int]:
-    """The key's partition by each partitioner. The first one explains most of the records."""
+    """Return the key's partition under each partitioner, the best fit for `recent` first."""
     known = [(each.key.data, each.partition) for each in recent if each.key and each.key.is_whole]
 
     def misses(name: str) -> int:

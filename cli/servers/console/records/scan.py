@@ -1,12 +1,12 @@
-"""One step of a search: reads partitions forward or backward, and merges their records by time.
+"""Run one step of a search: read partitions forward or backward, and merge their records by time.
 
-The partition that has come least far in time is fetched next, and only the best `limit` records
-are kept. So memory does not depend on the size of the topic, or on the number of its partitions.
-Within a partition the order is that of the offsets, whatever the timestamps say.
+The partition that has come least far in time is fetched next, and only the best `limit` records are
+kept. So memory does not depend on the size of the topic, or on the number of its partitions. Within
+a partition, records are in the order of their offsets, whatever their timestamps are.
 
-Fetch only reads forward. To go backward, a window of offsets below the position is fetched. It is
-halved if the response ends before the position, and grows while it has few bytes, as in the gaps
-that compaction leaves.
+Fetch only reads forward. To go backward, a window of offsets below the position is fetched. The
+window is halved if the response ends before the position, and grows while it has few bytes, as in
+the gaps that compaction leaves.
 """
 
 from __future__ import annotations
@@ -31,20 +31,23 @@ from partitions.errors import KafkaError
 
 FETCH_BYTES: Final = 1024 * 1024
 FIRST_FETCH_BYTES: Final = 128 * 1024
-"""Enough for the first records of a partition."""
+"""A forward scan's first fetch of a partition is small, since a page needs only a few records."""
 WINDOW: Final = 64
 STEP_BYTES: Final = 64 * 1024 * 1024
-"""A step ends when it has fetched so much, however fast that was."""
+"""A step stops after fetching this many bytes, even if it has time left."""
 _RECORDS_AT_ONCE: Final = 20_000
 _THREADS: Final = 2
 _limiters: Final = trio.lowlevel.RunVar[dict[bool, trio.CapacityLimiter]]("threads of scans")
 
 Fetch = Callable[[int, int, int, bool], Awaitable[wire.fetch.PartitionData]]
-"""Takes a partition, an offset, the bytes, and whether to stop at the last stable offset."""
+"""A fetch takes a partition, an offset, a limit in bytes, and whether to use read_committed."""
 
 
 class ScanSpan(NamedTuple):
-    """The offsets of a partition that are left to read: from `low` to before `high`."""
+    """A span is the offsets of a partition that are left to read, from `low` up to before `high`.
+
+    `window` is the number of offsets that the next fetch of a backward scan covers.
+    """
 
     low: int
     high: int
@@ -52,13 +55,15 @@ class ScanSpan(NamedTuple):
 
     @property
     def size(self) -> int:
-        """The number of offsets."""
+        """Return the number of offsets that are left to read."""
         return max(0, self.high - self.low)
 
 
 class RecordScan:
-    """Reads `spans`, which it updates. A partition that fails keeps its span, and is named in
-    `failures`."""
+    """A scan reads ranges of offsets from a topic's partitions, and shrinks `spans` as it goes.
+
+    A partition that cannot be fetched keeps its span, and its error is put into `failures`.
+    """
 
     def __init__(
         self,
@@ -77,12 +82,18 @@ class RecordScan:
         self.bytes = 0
         self.failures: dict[int, ClientError] = {}
         self.skipped: dict[int, str] = {}
-        """The last damage that was met in a partition."""
+        """This maps a partition to the reason why its latest unreadable batch was skipped."""
 
     async def step(self, limit: int, seconds: float, times: Mapping[int, int]) -> list[FoundRecord]:
-        """The next `limit` records, or those that were found in this time. A partition with one of
-        `times` has no record that comes before that time, so it may not have to be fetched."""
+        """Return the next `limit` records in time order, or as many as were found within `seconds`.
+
+        `times` may give a partition's first timestamp in the direction of the search. That saves
+        the fetch if the page fills up with records that come before it.
+        """
         sign = -1 if self._wanted.backward else 1
+        # A rank is a timestamp, negated in a backward search, so the lowest always comes first.
+        # `waiting` is a heap of partitions by the rank that they have reached. The page is complete
+        # when it is full and no waiting partition can beat its last record.
         waiting = [
             (sign * times[number] if number in times else -inf, -span.size, number)
             for number, span in self.spans.items()
@@ -95,6 +106,8 @@ class RecordScan:
             rank, _, number = heapq.heappop(waiting)
             chunk = await self._advance(number, limit)
             for found in chunk.found:
+                # Ranks never fall within a partition. So sorting keeps its offsets in order, and
+                # the surplus records are always the end of what was read, which `_put_back` needs.
                 rank = max(rank, sign * found.timestamp_ms)
                 best.append((rank, number, sign * found.offset, found))
             best.sort()
@@ -109,8 +122,10 @@ class RecordScan:
         return [each[-1] for each in best]
 
     async def next_records(self) -> list[FoundRecord] | None:
-        """The records of the next fetch, one partition after the other, or None at the end.
-        Raises the first failure."""
+        """Return the records of the next fetch, partition by partition, or None at the end.
+
+        Raises ClientError for the first failed fetch or unreadable batch.
+        """
         while self._unread and not self.spans[self._unread[-1]].size:
             self._unread.pop()
         if not self._unread:
@@ -124,7 +139,8 @@ class RecordScan:
         return chunk.found
 
     def _put_back(self, found: FoundRecord) -> None:
-        """A later step finds it again. Records come back in the reverse order of the search."""
+        """Widen a span so that a later step finds this record again. Put the last found back
+        first."""
         span = self.spans[found.partition]
         self.spans[found.partition] = (
             span._replace(high=found.offset + 1)
@@ -133,7 +149,7 @@ class RecordScan:
         )
 
     async def _advance(self, number: int, limit: int) -> ScannedChunk:
-        """One fetch."""
+        """Fetch once from a partition, and record a failure instead of raising it."""
         try:
             move = self._backward if self._wanted.backward else self._forward
             chunk = await move(number, self.spans[number], limit)
@@ -153,6 +169,8 @@ class RecordScan:
         batches = await self._batches(number, span.low, size)
         stable = self._stable[number]
         end = batches[-1].header.next_offset if batches else span.high
+        # An empty read_committed response only proves that there is nothing below the last stable
+        # offset. Open transactions above it are left to the next fetch.
         if not batches and span.low < stable:
             end = stable
         end = min(span.high, max(end, span.low + 1))
@@ -162,11 +180,14 @@ class RecordScan:
 
     async def _backward(self, number: int, span: ScanSpan, limit: int) -> ScannedChunk:
         stable = self._stable[number]
+        # A window never crosses the last stable offset, since each side needs its own isolation
+        # level.
         floor = max(span.low, stable) if span.high > stable else span.low
         low = max(floor, span.high - span.window)
         batches = await self._batches(number, low, FETCH_BYTES)
         window = span.high - low
         if batches and batches[-1].header.next_offset < span.high and window > 1:
+            # The response stops short of the position. Using it would skip records, so retry.
             self.spans[number] = span._replace(window=window // 2)
             return ScannedChunk([], span.high, None, None)
         if batches:
@@ -196,7 +217,11 @@ class RecordScan:
 
 
 def _limiter(is_unfiltered: bool) -> trio.CapacityLimiter:
-    """Few batches are decompressed at once. Slow filters only make other filters wait."""
+    """Return the thread limiter for filtered or for unfiltered scans.
+
+    The limits bound the batches that are decompressed at once. They are separate so that a slow
+    filter delays only other filtered scans.
+    """
     limiters = _limiters.get({})
     _limiters.set(limiters)
     return limiters.setdefault(is_unfiltered, trio.CapacityLimiter(_THREADS))

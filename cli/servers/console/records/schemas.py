@@ -1,4 +1,4 @@
-"""Keys and values by their schema. The registry is asked as the user who looks at them."""
+"""Decode and encode keys and values with the schema registry, authenticated as the page's user."""
 
 from __future__ import annotations
 
@@ -33,13 +33,13 @@ from partitions.tools.registry_client.serdes import (
 )
 
 KEPT_S: Final = 60.0
-"""A user's schemas are asked for again after this time, and so is the permission for them."""
+"""A user's schemas are cached this long. Then they are fetched, and so authorized, again."""
 DECODED_BYTES_MAX: Final = 2 * 1024 * 1024
 _NAMES: Final = {"AVRO": "Avro", "PROTOBUF": "Protobuf", "JSON": "JSON Schema"}
 
 
 class BySchema(NamedTuple):
-    """Without a `kind`, it is to be shown as if it had no schema."""
+    """This is a key or value decoded to JSON. An empty `kind` means that it was not decoded."""
 
     kind: str = ""
     json: bytes = b""
@@ -49,7 +49,10 @@ class BySchema(NamedTuple):
 async def by_schema(
     visit: Visit, topic: str, field: str, data: RecordField, header: bytes | None
 ) -> BySchema:
-    """`header` is the value of the record's header that may name the schema."""
+    """Decode a key or a value by its schema, or return a note on why that is impossible.
+
+    `header` is the value of the record header that may name the schema.
+    """
     frame = frame_of(data.data, header)
     if frame is None:
         return BySchema()
@@ -77,8 +80,10 @@ async def final_topic(visit: Visit, topic: str) -> str:
 
 
 async def client_of(visit: Visit) -> RegistryClient:
-    """Where users log in, no login among the console's own settings is used. Raises Invalid if no
-    registry is known."""
+    """Return a registry client for the visit's user. Raises Invalid if no registry is known.
+
+    If users log in, registry credentials in the console's own settings are never used.
+    """
 
     async def make() -> RegistryAccess:
         registry = await trio.to_thread.run_sync(registry_of, visit.target)  # It reads files.
@@ -97,16 +102,17 @@ async def _decoder(visit: Visit) -> RegistryDecoder:
 
 
 class TopicDecoder:
-    """Decodes the records of one search or download, in its thread."""
+    """This decodes the records of one search or download by their schemas, in a worker thread."""
 
     def __init__(self, topic: str) -> None:
         self._topic = topic
         self._decoder: RegistryDecoder | Failed = Failed("no registry was asked")
         self.failure: Failed | None = None
-        """Why a value that names a schema could not be decoded, if that is the registry's fault."""
+        """This is the registry's failure, if one kept a record that names a schema from being
+        decoded."""
 
     async def connect(self, visit: Visit) -> None:
-        """Nothing is sent to the registry before a record names a schema."""
+        """Prepare the decoder. Nothing is sent to the registry until a record names a schema."""
         try:
             self._decoder = await _decoder(visit)
             self._topic = await final_topic(visit, self._topic)
@@ -116,8 +122,11 @@ class TopicDecoder:
     def decode(
         self, field: str, data: bytes, header: bytes | None, origin: str = ""
     ) -> DecodedField | None:
-        """None if it has no schema, does not fit it, or is too large.
-        `origin` is the topic that a dead letter names."""
+        """Decode a key or value, or return None if it has no schema, does not fit it, or is too
+        large.
+
+        For a dead letter, `origin` is the topic that the record came from.
+        """
         frame = frame_of(data, header) if len(data) <= DECODED_BYTES_MAX else None
         if frame is None:
             return None
@@ -129,12 +138,14 @@ class TopicDecoder:
                 return None
             except Failed as error:
                 failure = error
+        # A serialized integer often starts with a zero byte too, and only seems to name a schema.
         if readable.integer(data) is None:
             self.failure = failure
         return None
 
     def __call__(self, record: Record, field: str) -> tuple[object] | None:
-        """Implements `cli.records.filters.Decode`."""
+        """Decode a record's key or value for a filter, as `cli.records.filters.Decode`
+        specifies."""
         data = record.key if field == "key" else record.value
         header = dict(record.headers).get(HEADERS[field]) if record.headers else None
         found = None if data is None else self.decode(field, data, header, topic_of(record.headers))
@@ -150,7 +161,7 @@ def headers_of(found: FoundRecord) -> list[tuple[str, bytes | None]]:
 
 
 def header_of(found: FoundRecord, field: str) -> bytes | None:
-    """The value of the header that may name the schema of the record's "key" or "value"."""
+    """Return the value of the header that may name the schema of the record's "key" or "value"."""
     headers = {name.data: value.data for name, value in found.headers if value is not None}
     return headers.get(HEADERS[field].encode())
 
@@ -158,8 +169,11 @@ def header_of(found: FoundRecord, field: str) -> bytes | None:
 async def encoded(
     visit: Visit, topic: str, field: str, text: bytes, recent: Sequence[FoundRecord]
 ) -> tuple[bytes, str] | None:
-    """The JSON of a "key" or "value" in the topic's schema, and that schema's name. None if the
-    topic has none. That is the latest of its subject, or else the one of its newest record."""
+    """Encode JSON as a "key" or "value" of the topic, and return the bytes and the schema's name.
+
+    The schema is the latest version of the topic's subject, or else that of the newest record in
+    `recent`. Return None if the topic has no schema.
+    """
     given = [(each, getattr(each, field)) for each in recent if getattr(each, field) is not None]
     frame = frame_of(given[0][1].data, header_of(given[0][0], field)) if given else None
     is_number = bool(given) and readable.integer(given[0][1].data) is not None
@@ -204,7 +218,7 @@ def _encoded(
 
 
 def _as_json(text: bytes) -> bytes:
-    """A bare word is meant as a string."""
+    """Return the text as JSON. A bare word that is not valid JSON is quoted as a string."""
     try:
         json.loads(text)
     except (ValueError, RecursionError):

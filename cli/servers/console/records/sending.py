@@ -1,4 +1,4 @@
-"""Writes records, and chooses the partition of a key as producers do."""
+"""Produce records from the console, and hash keys as the common producers' partitioners do."""
 
 from __future__ import annotations
 
@@ -14,7 +14,8 @@ _MASK: Final = 0xFFFF_FFFF
 
 
 def murmur2(key: bytes) -> int:
-    """Austin Appleby's MurmurHash2 with Kafka's seed, without the sign bit."""
+    """Return Austin Appleby's MurmurHash2 of the key, with Kafka's seed and without the sign
+    bit."""
     factor, whole = 0x5BD1E995, len(key) & ~3
     state = 0x9747B28C ^ len(key)
     for (word,) in struct.iter_unpack("<I", key[:whole]):
@@ -30,7 +31,7 @@ PARTITIONERS: Final[Mapping[str, Callable[[bytes], int]]] = {
     "murmur2": murmur2,
     "crc32": zlib.crc32,
 }
-"""The defaults of Java's clients, and of librdkafka."""
+"""Java's clients partition keys by murmur2 by default, and librdkafka by CRC-32."""
 
 
 async def send(client: Client, partition: TopicPartition, some: Iterable[Record]) -> int:

@@ -1,6 +1,12 @@
-"""The pages and actions of the console, one module for each subject.
+"""This package has the pages and actions of the console, in one module for each subject.
 
-A view asks the brokers through the visit's client, and returns data: the same for its template and
-for JSON. Whatever several tabs would ask for goes through `visit.shared`. A list is paged before
-the brokers are asked about its rows.
+- The cluster is shown by `overview`, `brokers`, `consensus` and `activity`.
+- Its data is shown by `topics`, `records`, `sending`, `delays`, `groups`, `queues`, `schemas` and
+  `store`.
+- `access` manages users, ACLs and quotas.
+- `forms` and `lags` are helpers, and `table` lists the routes of all modules.
+
+A view queries the brokers through the visit's client, and returns the same data for its template
+and for JSON. Whatever several tabs would request goes through the cache, `visit.shared`. A list is
+paged before the details of its rows are requested.
 """

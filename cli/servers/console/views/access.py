@@ -1,4 +1,4 @@
-"""Who may do what, and how much: users, ACLs and quotas."""
+"""These views list and change SCRAM users, ACLs and quotas."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ CHOICES: Final[Mapping[str, Mapping[str, int]]] = {
     "operation": _by_word(AclOperation),
     "permission": _by_word(AclPermission),
 }
-"""The numbers for the words of `acls.described`."""
+"""For each field of an ACL, this maps the words of `acls.described` to Kafka's numeric codes."""
 
 routes = ConsoleRoutes()
 
@@ -46,7 +46,7 @@ routes = ConsoleRoutes()
 
 @routes.page("/users", "users.html")
 async def list_users(visit: Visit) -> Data:
-    """The users who log in with SCRAM."""
+    """List the users who have SCRAM credentials."""
     known = await visit.shared(("users",), partial(users.credentials, visit.client))
     names = forms.searched(visit, sorted(known), str)
     return {"users": visit.paged([{"user": x, "mechanisms": sorted(known[x])} for x in names])}
@@ -54,7 +54,7 @@ async def list_users(visit: Visit) -> Data:
 
 @routes.action("/users")
 async def create_user(visit: Visit) -> Done:
-    """With both mechanisms."""
+    """Create a user with credentials for both SCRAM mechanisms."""
     name = forms.required(visit, "name", "the user a name")
     password = forms.required(visit, "password", "a password")
     if name in await users.credentials(visit.client):
@@ -73,7 +73,7 @@ async def _mechanisms(visit: Visit, user: str) -> dict[str, int]:
 
 @routes.action("/users/{user}/password")
 async def change_password(visit: Visit, user: str) -> Done:
-    """For the mechanisms that the user has."""
+    """Change a user's password for each SCRAM mechanism that the user already has."""
     password = forms.required(visit, "password", "a password")
     wanted = dict.fromkeys(await _mechanisms(visit, user), ITERATIONS_USUAL)
     await users.set_password(visit.client, user, wanted, password)
@@ -82,7 +82,7 @@ async def change_password(visit: Visit, user: str) -> Done:
 
 @routes.action("/users/{user}/delete", confirm="user")
 async def delete_user(visit: Visit, user: str) -> Done:
-    """Its ACLs and quotas stay."""
+    """Delete a user's SCRAM credentials. The user's ACLs and quotas remain."""
     await users.remove(visit.client, user, await _mechanisms(visit, user))
     return Done(f"User {user} is deleted.", url("/users"))
 
@@ -92,7 +92,7 @@ async def delete_user(visit: Visit, user: str) -> Done:
 
 @routes.page("/rules", "acls.html")
 async def list_acls(visit: Visit) -> Data:
-    """All ACLs, or why the cluster has none."""
+    """List all ACLs. `is_on` in the result is false if the cluster has authorization turned off."""
 
     async def listed() -> list[dict[str, str]] | None:
         try:
@@ -149,7 +149,7 @@ async def delete_acl(visit: Visit) -> Done:
 
 @routes.page("/quotas", "quotas.html")
 async def list_quotas(visit: Visit) -> Data:
-    """All quotas. As in `quorate quota list`, an empty name stands for the default."""
+    """List all quotas. As in `quorate quota list`, an empty name stands for the default."""
     everybody = quotas.QuotaOwner(None, None, None)
     rows = await visit.shared(("quotas",), partial(quotas.describe, visit.client, everybody))
 
@@ -178,7 +178,7 @@ async def set_quota(visit: Visit) -> Done:
 
 @routes.action("/quotas/delete", confirm="quota")
 async def delete_quota(visit: Visit) -> Done:
-    """The next most specific quota applies then."""
+    """Delete one quota, after which the next most specific quota applies."""
     name = forms.required(visit, "quota", "the quota")
     await quotas.alter(visit.client, _entity(visit), {name: None}, validate_only=False)
     return Done(f"The quota {name} is deleted.", url("/quotas"))

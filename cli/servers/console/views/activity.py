@@ -1,4 +1,4 @@
-"""What is under way in the cluster: open transactions, and partitions that move."""
+"""These views show work in progress: open transactions and partition reassignments."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from partitions.tools.admin.reassignments import progress
 
 PARTITIONS_SHOWN: Final = 100
 RATE_S: Final = 5.0
-"""The rate of a move is that since a look at least so long ago, if there was one."""
+"""A reassignment's rate is measured against a sample at least this old, if there is one."""
 
 routes = ConsoleRoutes()
 _samples: Final = WeakKeyDictionary[
@@ -29,7 +29,7 @@ _samples: Final = WeakKeyDictionary[
 
 @routes.page("/transactions", "transactions.html")
 async def open_transactions(visit: Visit) -> Data:
-    """The oldest first. With `all`, also the ids without an open transaction."""
+    """List open transactions, oldest first. The flag `all` adds the idle transactional ids."""
     states = () if visit.flag("all") else OPEN
     found, missing = await visit.shared(("txns", states), partial(_listed, visit.client, states))
     now_ms = visit.client.network.wall_ms()
@@ -69,7 +69,7 @@ async def _listed(
 
 @routes.action("/transactions/{name}/abort", confirm="name")
 async def abort(visit: Visit, name: str) -> Done:
-    """Abort the open transaction of an id, which excludes its producer."""
+    """Abort the open transaction of a transactional id, which fences its producer."""
     brokers = await visit.client.brokers()
     found = (await transactions.describe(visit.client, brokers, [name]))[name]
     if not isinstance(found, DescribedTransaction):
@@ -83,8 +83,11 @@ async def abort(visit: Visit, name: str) -> Done:
 
 @routes.page("/reassignments", "reassignments.html")
 async def reassignments(visit: Visit) -> Data:
-    """The partitions that move, and how far they are. Kafka's request lists those of all topics,
-    so the ones that the user may not describe are only counted here."""
+    """List the ongoing reassignments with their progress.
+
+    Kafka's request returns those of all topics, so any that the user may not describe are only
+    counted here.
+    """
     moving = await visit.shared(("moving",), partial(topics.reassignments, visit.client))
     allowed = {topic.name for topic in (await visit.metadata()).topics}
     known = [partition for partition in moving if partition.topic in allowed]

@@ -1,4 +1,4 @@
-"""The page of one broker: its state and plots, its replicas, and its settings."""
+"""These views show one broker: its state and plots, its replicas, and its settings."""
 
 from __future__ import annotations
 
@@ -33,8 +33,10 @@ def _broker(health: Health, broker: str) -> dict[str, Any]:
 
 @routes.page("/brokers/{broker}", "broker.html", when_down=True)
 async def replicas(visit: Visit, broker: str) -> Data:
-    """Its replicas of the topics that the user may describe. Sizes and plots need more
-    permissions."""
+    """List a broker's replicas of the topics that the user may describe.
+
+    Sizes and plots also need the permission to describe the cluster.
+    """
     health = await visit.health()
     about, sees_all = _broker(health, broker), AclOperation.DESCRIBE in health.permissions
     node, disk, sizes = about["id"], None, dict[tuple[str, int], int]()
@@ -97,7 +99,7 @@ async def _plots(visit: Visit, broker: str) -> list[Plot]:
 
 @routes.page("/brokers/{broker}/settings", "broker_settings.html")
 async def settings(visit: Visit, broker: str) -> Data:
-    """Those that are not the default come first. Brokers do not tell secrets."""
+    """List a broker's settings, non-default ones first. Brokers do not reveal secret values."""
     about = _broker(await visit.health(), broker)
     work = partial(configs.describe, visit.client, ConfigOwner(BROKER, broker))
     rows = await visit.shared(("broker's settings", broker), work)

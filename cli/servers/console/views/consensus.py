@@ -1,4 +1,4 @@
-"""The picture of consensus: each Raft group with its replicas on the brokers, and its leader."""
+"""The consensus page shows each Raft group with its leader and its replicas on the brokers."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ from partitions.tools.admin import quorum
 routes = ConsoleRoutes()
 EVERY_S: Final = 1.0
 METADATA: Final = "cluster metadata"
-"""No partition has this name."""
+"""The metadata quorum is listed under this name, which no partition can have."""
 _DONE: Final = {
     KILL: "was killed",
     PAUSE: "is paused",
@@ -35,7 +35,7 @@ _DONE: Final = {
 
 @dataclass(frozen=True, slots=True)
 class Group:
-    """A partition, or the metadata quorum."""
+    """This is one Raft group on the page: a partition, or the metadata quorum."""
 
     name: str
     topic: str | None
@@ -47,7 +47,7 @@ class Group:
 
 @routes.page("/consensus", "consensus.html", when_down=True)
 async def consensus(visit: Visit) -> Data:
-    """Internal topics are last, and only shown on request."""
+    """Show the Raft groups and recent elections. Internal topics come last, and only on request."""
     health, account = await visit.health(EVERY_S), visit.account
     rows = brokers(health)
     up = {row["id"] for row in rows if row["up"]}
@@ -95,7 +95,7 @@ def _unlisted(node: int) -> dict[str, Any]:
 
 
 async def _metadata(visit: Visit, health: Health, up: set[int]) -> list[Group]:
-    """The quorum, if the user may know it. Only its leader can tell the term."""
+    """Return the metadata quorum, if the user may describe it. Only its leader reports the term."""
     if not health.summary or not (voters := health.summary["voters"]):
         return []
     leader = health.summary["controller"]
@@ -109,7 +109,7 @@ async def _metadata(visit: Visit, health: Health, up: set[int]) -> list[Group]:
 
 
 def _partitions(health: Health, up: set[int]) -> Iterator[Group]:
-    """Each as the broker with its latest term sees it."""
+    """Yield each partition as reported by the broker that knows its highest term."""
     best: dict[tuple[bool, str, int], wire.metadata.MetadataResponsePartition] = {}
     for view in health.views:
         for topic in view.topics:

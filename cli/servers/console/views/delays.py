@@ -1,4 +1,7 @@
-"""The records that wait in a delay topic, or for a topic, and those that the target has refused."""
+"""These views show the records that wait in delay topics, and those that the target rejected.
+
+A delay topic holds each record until it is due, and then delivers it to its target topic.
+"""
 
 from __future__ import annotations
 
@@ -19,9 +22,9 @@ from partitions.tools.registry_client.serdes import HEADERS
 from partitions.tools.words import counted
 
 DELAY_TOPICS_S: Final = 5.0
-"""How long the list of delay topics is kept: it takes the settings of all topics."""
+"""The list of delay topics is cached this long, since it needs the settings of all topics."""
 LISTED: Final = 200
-"""The next records, of which the page shows some."""
+"""This many of the records that are due next are fetched, and then split into pages."""
 REFUSED_LISTED: Final = 50
 SHOWN_BYTES: Final = 1024
 
@@ -29,7 +32,7 @@ routes = ConsoleRoutes()
 
 
 async def all_delay_topics(visit: Visit) -> list[delays.DelayTopic]:
-    """Those whose settings the user may read."""
+    """Return the delay topics whose settings the user may read."""
     return await visit.shared(
         ("rooms",), partial(delays.all_delay_topics, visit.client), DELAY_TOPICS_S
     )
@@ -37,7 +40,8 @@ async def all_delay_topics(visit: Visit) -> list[delays.DelayTopic]:
 
 @routes.page("/topics/{topic}/delayed", "topic_delayed.html")
 async def delayed(visit: Visit, topic: str) -> Data:
-    """The delay topics of a topic, with the records that are due next."""
+    """Show the delay topics of a topic, with the records that are due next and the rejected
+    ones."""
     parts = await partitions_of(visit, topic)
     delay_topics, totals, keeping = [], [], []
     found = delays.belonging_to(await all_delay_topics(visit), topic)
@@ -62,7 +66,7 @@ async def delayed(visit: Visit, topic: str) -> Data:
 
 
 async def _next(visit: Visit, delay_topics: list[delays.DelayTopic]) -> tuple[list[Data], bool]:
-    """The records, and whether the user may read them."""
+    """Return the records that are due next, and whether the user may read them."""
     try:
         found = await delays.next_due(visit.client, delays.partitions_in(delay_topics), LISTED)
     except ClientError as error:
@@ -106,7 +110,7 @@ async def _shown(visit: Visit, record: delays.DelayedRecord, field: str) -> Data
 
 @routes.action("/topics/{topic}/delayed/cancel", confirm="offset")
 async def cancel(visit: Visit, topic: str) -> Done:
-    """Cancel one record; `topic` is the page to return to."""
+    """Cancel one delayed record. `topic` only selects the page to return to."""
     delay_topic, partition, offset = await _named_record(visit)
     if not await cancel_offsets(visit.client, delay_topic, partition, [offset]):
         raise ViewRefused(
@@ -117,7 +121,7 @@ async def cancel(visit: Visit, topic: str) -> Done:
 
 @routes.action("/topics/{topic}/delayed/retry")
 async def retry(visit: Visit, topic: str) -> Done:
-    """Give one refused record to the target again."""
+    """Retry the delivery of one delayed record that the target topic has rejected."""
     delay_topic, partition, offset = await _named_record(visit)
     return _retried(
         await refused_records.retry(visit.client, delay_topic, partition, [offset]), topic
@@ -126,7 +130,7 @@ async def retry(visit: Visit, topic: str) -> Done:
 
 @routes.action("/topics/{topic}/delayed/retry-all")
 async def retry_all(visit: Visit, topic: str) -> Done:
-    """Give all refused records of the topic's delay topics to the target again."""
+    """Retry the delivery of all rejected records in the topic's delay topics."""
     rows = []
     for delay_topic, partition in delays.partitions_in(
         await delays.required_delay_topics(visit.client, topic)
@@ -148,7 +152,7 @@ def _retried(rows: Sequence[Data], topic: str) -> Done:
 
 @routes.action("/topics/{topic}/delayed/drop", confirm="offset")
 async def drop(visit: Visit, topic: str) -> Done:
-    """Give one refused record up."""
+    """Discard one rejected record, so that it is never delivered."""
     delay_topic, partition, offset = await _named_record(visit)
     (row,) = await refused_records.drop(visit.client, delay_topic, partition, [offset])
     if row["outcome"] != refused_records.DROPPED:

@@ -1,4 +1,4 @@
-"""What the forms and lists of several pages have in common."""
+"""These helpers parse form fields and filter lists for several of the console's pages."""
 
 from __future__ import annotations
 
@@ -22,20 +22,20 @@ PARTITION_MAX: Final = 2**31 - 1
 
 
 def searched(visit: Visit, rows: Iterable[T], text_of: Callable[[T], str]) -> list[T]:
-    """The rows that have all words of the search field, in any case."""
+    """Return the rows whose text contains every word of the search field `q`, ignoring case."""
     words = visit.text("q").casefold().split()
     return [row for row in rows if all(word in text_of(row).casefold() for word in words)]
 
 
 def with_rows(page: Paged[Any], rows: list[T]) -> Paged[T]:
-    """The page with what was found out about its rows."""
+    """Return the same page of a list with its rows replaced, usually by more detailed ones."""
     return Paged(rows, page.total, page.page, page.pages, page.size, page.parameter)
 
 
 @contextmanager
 def beside_form(data: Data) -> Iterator[None]:
-    """Wrong input in the block is refused on the page itself, with this data, so that its form can
-    be corrected."""
+    """Show a validation error from the block on the form's own page, which is rendered with
+    `data`."""
     try:
         yield
     except ViewRefused as error:
@@ -44,7 +44,7 @@ def beside_form(data: Data) -> Iterator[None]:
 
 
 def choice(visit: Visit, name: str, choices: Collection[str]) -> str:
-    """One of `choices`, by default the first."""
+    """Return a field's value, which must be one of `choices`. An empty field means the first."""
     given = visit.text(name) or next(iter(choices))
     if given not in choices:
         raise ViewRefused(f"{name} must be one of {', '.join(filter(None, choices))}.", 400)
@@ -52,14 +52,14 @@ def choice(visit: Visit, name: str, choices: Collection[str]) -> str:
 
 
 def required(visit: Visit, name: str, what: str) -> str:
-    """A field that must not be empty."""
+    """Return a field's value. If it is empty, raise ViewRefused, which asks the user for `what`."""
     if not (given := visit.text(name)):
         raise ViewRefused(f"Give {what}.", 400)
     return given
 
 
 def whole(text: str, what: str, low: int, high: int) -> int:
-    """A number, which may be grouped as pages show it."""
+    """Parse an integer from `low` to `high`, which may contain commas, or raise ViewRefused."""
     try:
         number = int(text.replace(",", "")) if len(text) < 40 else None
     except ValueError:
@@ -70,7 +70,7 @@ def whole(text: str, what: str, low: int, high: int) -> int:
 
 
 def duration(text: str) -> int:
-    """A duration as the commands take it, in milliseconds."""
+    """Parse a duration in the syntax of the command line, and return milliseconds."""
     try:
         return int(duration_ms(text))
     except ValueError as error:
@@ -78,8 +78,10 @@ def duration(text: str) -> int:
 
 
 def moment(visit: Visit, text: str) -> int:
-    """A time as the commands take it, in ms since 1970. The field `zone` names the zone in which
-    the page shows times."""
+    """Parse a time in the syntax of the command line, and return milliseconds since 1970.
+
+    The form's field `zone` names the time zone in which the page shows times.
+    """
     zone = _zone(visit.text("zone"))
     try:
         return moment_ms(text, visit.client.network.wall_ms(), zone)
@@ -88,8 +90,10 @@ def moment(visit: Visit, text: str) -> int:
 
 
 def _zone(text: str) -> tzinfo:
-    """A name, and after a space its present offset in minutes. That counts if this machine does not
-    know the name: browsers use some old ones."""
+    """Parse a time zone's name, which is followed by a space and its current offset in minutes.
+
+    The offset is used if this machine does not know the name, since browsers use some old ones.
+    """
     name, _, minutes = text.partition(" ")
     if name in ("", "UTC"):
         return UTC
@@ -101,7 +105,7 @@ def _zone(text: str) -> tzinfo:
 
 
 def pairs(visit: Visit, name: str) -> list[tuple[str, str]]:
-    """The lines `name=value` of a text area."""
+    """Parse the `name=value` lines of a text area, and skip blank lines."""
     found = []
     for number, line in enumerate(visit.text(name).replace("\r\n", "\n").split("\n"), 1):
         key, equals, value = line.partition("=")

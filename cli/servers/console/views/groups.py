@@ -1,4 +1,4 @@
-"""Groups of every kind: their members and their lag, resetting offsets, and deleting them."""
+"""These views show, reset and delete consumer, share and streams groups."""
 
 from __future__ import annotations
 
@@ -26,8 +26,10 @@ routes = ConsoleRoutes()
 
 @routes.page("/groups", "groups.html")
 async def listing(visit: Visit) -> Data:
-    """All groups that the user may describe. Only those of the page are asked for their lag, unless
-    the order needs all."""
+    """List the groups that the user may describe.
+
+    Lag is fetched only for the groups on this page, unless the sort order needs it for all.
+    """
     listed, missing = await lags.listed(visit)
     found = forms.searched(visit, listed, lambda x: f"{x.group} {x.state} {x.type}")
     if visit.sorts_by("lag", "members"):
@@ -51,7 +53,7 @@ async def _described(visit: Visit, group: str) -> Data:
 
 
 def _head(document: Data) -> Data:
-    """What all pages of a group show."""
+    """Return the summary of a group that appears at the top of each of its pages."""
     head = {key: value for key, value in document.items() if key not in ("offsets", "members")}
     return head | {
         "members": len(document["members"]),
@@ -61,7 +63,8 @@ def _head(document: Data) -> Data:
 
 
 async def share_counts(visit: Visit, group: str) -> dict[TopicPartition, dict[str, int]]:
-    """Locked and redelivered records, as far as the leaders' metrics tell them."""
+    """Return a share group's locked and redelivered records by partition, where metrics have
+    them."""
     names = {f"quorate_share_group_{name}_records": name for name in (LOCKED, REDELIVERED)}
     found: dict[TopicPartition, dict[str, int]] = {}
     for samples in (await visit.metrics()).values():
@@ -74,7 +77,7 @@ async def share_counts(visit: Visit, group: str) -> dict[TopicPartition, dict[st
 
 @routes.page("/groups/{group}", "group.html")
 async def offsets(visit: Visit, group: str) -> Data:
-    """A group's lag: over time, and in each partition."""
+    """Show a group's lag, as a plot over time and for each partition."""
     document = await _described(visit, group)
     page = visit.paged(document["offsets"])
     if document["type"] == GroupProtocol.SHARE and document["members"]:
@@ -86,14 +89,14 @@ async def offsets(visit: Visit, group: str) -> Data:
 
 @routes.page("/groups/{group}/members", "group_members.html")
 async def members(visit: Visit, group: str) -> Data:
-    """A group's members, with their partitions or tasks."""
+    """List a group's members, with their assigned partitions or tasks."""
     document = await _described(visit, group)
     return {"group": _head(document), "members": visit.paged(document["members"])}
 
 
 @routes.page("/groups/{group}/reset", "group_reset.html")
 async def preview(visit: Visit, group: str) -> Data:
-    """What a reset would do. `fields` are those of the action that does it."""
+    """Preview a reset of offsets. `fields` in the result fills the form that executes the reset."""
     head = _head(await _described(visit, group))
     if not visit.text("to") or head["state"] != "Empty":
         return {"group": head, "moves": None}
@@ -157,7 +160,7 @@ def _goal(visit: Visit) -> Goal:
 
 
 def _selection(visit: Visit) -> list[PartitionSelection]:
-    """Empty for all topics of the group."""
+    """Return the partitions that the form selects. An empty list means all topics of the group."""
     words = visit.text("partitions").replace(",", " ").split()
     numbers = tuple(forms.whole(word, "A partition", 0, forms.PARTITION_MAX) for word in words)
     if numbers:

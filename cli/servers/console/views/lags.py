@@ -1,4 +1,4 @@
-"""The groups with their lag, for the pages that list them."""
+"""Fetch groups and their lag, for the pages that list groups."""
 
 from __future__ import annotations
 
@@ -17,25 +17,25 @@ from partitions.tools.admin.connecting import told
 
 KINDS: Final = {kind.value: kind for kind in GroupProtocol}
 ASKED_MAX: Final = 2000
-"""Groups that are all asked, to sort them or to find those of a topic."""
+"""Sorting groups by lag, or finding a topic's groups, queries every group, up to this many."""
 ALL_S: Final = 10.0
-"""How long the answers of all groups are kept."""
+"""The result of querying every group is cached for this long."""
 
 
 def total(lags: Iterable[int | None]) -> int | None:
-    """None if there is none, or if one is unknown."""
+    """Return the sum of the values, or None if there are none or any of them is unknown."""
     given = list(lags)
     return None if not given or None in given else sum(filter(None, given))
 
 
 async def listed(visit: Visit) -> tuple[list[ListedGroupSummary], list[str]]:
-    """All groups that the user may describe, and the brokers that did not list theirs."""
+    """Return the groups that the user may describe, and an error for each broker that failed."""
     found, missing = await visit.shared(("groups",), partial(groups.listing, visit.client))
     return found, [each.reason for each in missing]
 
 
 async def rows_of_all(visit: Visit, found: Sequence[ListedGroupSummary]) -> list[Data]:
-    """`rows` for more than a page. Raises ViewRefused if that would take too long."""
+    """Return cached `rows` for many groups. Raises ViewRefused for more than `ASKED_MAX`."""
     if len(found) > ASKED_MAX:
         raise ViewRefused(f"This needs the offsets of more than {ASKED_MAX:,} groups.", 400)
     work = partial(rows, visit.client, found)
@@ -43,7 +43,7 @@ async def rows_of_all(visit: Visit, found: Sequence[ListedGroupSummary]) -> list
 
 
 async def rows(client: Client, found: Sequence[ListedGroupSummary]) -> list[Data]:
-    """For each group its members, its topics, and its lag: in all, and in each topic."""
+    """Return a row for each group with its member count, topics, total lag and lag by topic."""
     kinds = {each.group: KINDS.get(each.type, GroupProtocol.CLASSIC) for each in found}
     described = await descriptions.describe_listed(client, found)
     progress = await progress_of_all(client, kinds, described)

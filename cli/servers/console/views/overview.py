@@ -1,4 +1,4 @@
-"""The first page: health, brokers and plots."""
+"""The console's home page shows the cluster's health, its brokers and plots."""
 
 from __future__ import annotations
 
@@ -18,19 +18,19 @@ from partitions.tools.admin import log_dirs
 
 routes = ConsoleRoutes()
 DISKS_S: Final = 10.0
-"""How long sizes are kept: a broker lists all its replicas for them."""
+"""Disk usage is cached for this long, because a broker lists all its replicas to report it."""
 LINES_MAX: Final = 5
 
 
 @routes.page("/status", "layout.html", when_down=True)
 async def status(visit: Visit) -> Data:
-    """Only what every page says about the cluster."""
+    """Return only the summary of the cluster's health that every page shows."""
     return {"status": advice.status(await visit.health(), visit.target.servers)}
 
 
 @routes.page("/", "overview.html", when_down=True)
 async def overview(visit: Visit) -> Data:
-    """Users who may not describe the cluster see the sums of their own topics."""
+    """Show the home page. A user who may not describe the cluster sees sums of permitted topics."""
     health, disks = await visit.health(), dict[int, dict[str, Any]]()
     summary, sees_all = health.summary, AclOperation.DESCRIBE in health.permissions
 
@@ -74,7 +74,7 @@ def _role(row: Data) -> int:
 
 
 def brokers(health: Health) -> list[dict[str, Any]]:
-    """A row for each broker. While none responds, for those that were known."""
+    """Return a row for each broker. While none responds, list the brokers that were last known."""
     voters = health.summary["voters"] if health.summary else None
     rows = {row["id"]: row for row in health.brokers if row["id"] is not None}
     return [

@@ -1,4 +1,4 @@
-"""Queues: what waits, what is locked, and the dead letters, which can be sent again."""
+"""These views show the waiting and locked messages of queues, and replay their dead letters."""
 
 from __future__ import annotations
 
@@ -28,20 +28,20 @@ from partitions.tools.admin.queues.stats import stats
 from partitions.tools.errors import Failed
 
 PER_PAGE: Final = 20
-"""Each queue takes a dozen requests."""
+"""A page lists few queues, because each one costs about a dozen requests."""
 SORTED_MAX: Final = 200
-"""Queues that can be sorted by their numbers, for which all of them are asked."""
+"""Sorting by a count queries every queue, so it is refused for more queues than this."""
 SORTED_S: Final = 10.0
-"""How long their numbers are kept then."""
+"""The counts of all queues, fetched for sorting, are cached for this long."""
 NUMBERS: Final = (
     *("waiting", "locked", "backoff", "delayed", "overdue"),
     *("done", "expired", "dead", "workers"),
 )
 COUNTED_BYTES: Final = 4 * 1024 * 1024
-"""What the page of a queue reads to count messages. The list counts offsets."""
+"""A queue's page reads up to this many bytes to count messages. The list only counts offsets."""
 REPLAY_S: Final = 20.0
 STEPS_MAX: Final = 20
-"""The reads with which a page looks for dead letters among those that were sent back."""
+"""A page makes at most this many reads to find dead letters between those already replayed."""
 
 routes = ConsoleRoutes()
 
@@ -59,7 +59,7 @@ async def _queue(visit: Visit, name: str) -> ShareQueue:
 
 
 async def _stats(visit: Visit, queue: ShareQueue, counted_bytes: int) -> Data:
-    """`waiting` are the open messages that no worker has, and that are not in backoff."""
+    """Return a queue's counts. `waiting` are the open messages neither locked nor in backoff."""
     row = await visit.shared(
         ("queue", queue, counted_bytes),
         partial(
@@ -82,7 +82,7 @@ async def _stats(visit: Visit, queue: ShareQueue, counted_bytes: int) -> Data:
 
 
 async def _in_backoff(visit: Visit, queue: ShareQueue) -> list[int]:
-    """For each partition whose leader tells it."""
+    """Return the number of messages in backoff, for each partition whose leader reports it."""
     return [
         int(value)
         for samples in (await visit.metrics()).values()
@@ -94,7 +94,7 @@ async def _in_backoff(visit: Visit, queue: ShareQueue) -> list[int]:
 
 @routes.page("/queues", "queues.html")
 async def listing(visit: Visit) -> Data:
-    """The topics that a share group with dead letters works on."""
+    """List the queues, which are the topics consumed by a share group with a dead-letter topic."""
     queues = await _queues(visit)
 
     async def row(name: str) -> Data:
@@ -157,7 +157,7 @@ async def _shown(visit: Visit, topic: str, dead_letter: FoundRecord) -> Data:
 
 @routes.page("/queues/{queue}", "queue.html")
 async def one(visit: Visit, queue: str) -> Data:
-    """A queue with its newest dead letters."""
+    """Show one queue with its newest dead letters."""
     found = await _queue(visit, queue)
     rows, problems = (
         await _dead_letters(visit, found.dead_letter_topic) if found.dead_letter_topic else ([], [])
@@ -179,7 +179,7 @@ async def one(visit: Visit, queue: str) -> Data:
 
 @routes.action("/queues/{queue}/replay", confirm="queue")
 async def replay(visit: Visit, queue: str) -> Done:
-    """Send dead letters back for a limited time."""
+    """Replay a queue's dead letters to their original topics, for about `REPLAY_S` at most."""
     deadline = trio.current_time() + REPLAY_S
 
     def has_time(outcome: ReplayOutcome) -> bool:

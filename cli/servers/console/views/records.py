@@ -1,4 +1,4 @@
-"""The records of a topic: searches, the live tail, single records, downloads, and sending."""
+"""These views search a topic, tail it live, show single records, and download records."""
 
 from __future__ import annotations
 
@@ -42,30 +42,32 @@ LIMIT: Final = 50
 LIMIT_MAX: Final = 200
 SEARCH_STEP_S: Final = 0.5
 STEP_S: Final = 5.0
-"""Without a filter, a step rather takes longer than shows records out of order."""
+"""A step without a filter may take this long, since stopping early shows records out of order."""
 STEP_MAX_S: Final = 30.0
 LISTED_CHARACTERS: Final = 2000
 FEW_PARTITIONS: Final = 16
-"""Of more, only those are fetched whose timestamps can be on the page."""
+"""With more partitions than this, a step first looks up timestamps to skip needless fetches."""
 OFFSETS_AGE_S: Final = 1.0
 HEADERS_SHOWN: Final = 500
 HEADER_BYTES: Final = 1024
-"""Few headers get more: one may have the stack trace of a dead letter."""
+"""Each header is shown up to this size, or more if there are few: one may hold a stack trace."""
 _UNDECODED: Final = "Records with a schema were only searched as they are stored"
 
 routes = ConsoleRoutes()
 _cursors: Final = WeakKeyDictionary[WebUser, dict[str, str]]()
-"""Those that are too long for an address."""
+"""This holds each user's search cursors that are too long for a URL."""
 
 
 class RecordSearch:
-    """What the address of a page asks for, and where the topic's partitions begin and end."""
+    """This holds a search's criteria, parsed from the URL, and the offsets of the topic's
+    partitions."""
 
     def __init__(self, visit: Visit, topic: str) -> None:
         self.visit, self.topic = visit, topic
         self.start = forms.choice(visit, "start", STARTS)
         self.limit = visit.number("room", visit.number("limit", LIMIT, 1, LIMIT_MAX), 1, LIMIT_MAX)
-        """`room` is what a page still lacks after its earlier steps."""
+        """This is how many records to find. The parameter `room` is what earlier steps left
+        unfilled."""
         self.decoder = schemas.TopicDecoder(topic)
         self._fields = [text for text in visit.texts("field") if text.strip()]
         texts, regex = map(visit.text, FILTERS), visit.flag("regex")
@@ -88,7 +90,8 @@ class RecordSearch:
         self.ends: dict[int, int] = {}
 
     async def look(self, only: str) -> None:
-        """Ask for the offsets of all partitions, or of the one with this number."""
+        """Fetch the start, last stable and end offsets of partition `only`, or of all if it is
+        empty."""
         parts = await partitions_of(self.visit, self.topic)
         if not self.wanted.filter.is_empty or self.visit.flag("decode"):
             await self.decoder.connect(self.visit)
@@ -104,7 +107,8 @@ class RecordSearch:
     async def _at(
         self, numbers: Iterable[int], time: int, *, committed: bool = False
     ) -> dict[int, Offset]:
-        """Of the partitions that have not failed."""
+        """Look up offsets by time in the partitions that have not failed, and record new
+        failures."""
         asked = [number for number in numbers if number not in self.failures]
         found = await self._ask(asked, time, committed=committed)
         self.failures |= {n: said for n, said in found.items() if isinstance(said, ClientError)}
@@ -125,12 +129,15 @@ class RecordSearch:
         return (self.ends if self.wanted.hidden else self.stable)[number]
 
     async def cursor(self) -> Cursor:
-        """What is left to read. Records that retention has deleted meanwhile are not."""
+        """Return the offsets that are left to read, without those that retention has deleted
+        since."""
         cursor: Cursor | None = Cursor(0, {}, frozenset([*self.ends, *self.failures]))
         if text := self.visit.text("cursor"):
             cursor = cursors.decode(text, _cursors.get(self.visit.user, {}))
         if cursor is None:
             raise ViewRefused("This search has expired. Start it again.", 410)
+        # Partitions without a span get their first one, failed partitions keep theirs for a later
+        # step, and all other spans are clamped to the offsets that exist now.
         lows = await self._lows([number for number in self.ends if number in cursor.unknown])
         highs = await self._highs(list(lows))
         spans = {number: ScanSpan(lows[number], high) for number, high in highs.items()}
@@ -156,7 +163,11 @@ class RecordSearch:
         return {number: max(low, self.firsts[number]) for number in numbers}
 
     async def _highs(self, numbers: list[int]) -> dict[int, int]:
-        """Timestamps can be out of order, so only a lateness ends a partition early."""
+        """Return the offset at which the search stops in each partition.
+
+        Timestamps can be out of order, so an end time shortens the search only if the user also
+        gives a maximum `lateness`.
+        """
         if not (lateness := self.visit.text("lateness").strip()):
             return {number: self._end(number) for number in numbers}
         if self.wanted.until_ms is None:
@@ -168,14 +179,16 @@ class RecordSearch:
     def scan(
         self, spans: Mapping[int, ScanSpan], wanted: SearchCriteria, client: Client | None = None
     ) -> RecordScan:
-        """Without the partitions that have failed. By default with the visit's client."""
+        """Create a scan of the partitions that have not failed, by default with the visit's
+        client."""
         own = {number: span for number, span in spans.items() if number not in self.failures}
         return RecordScan(
             partial(fetch, client or self.visit.client, self.topic), wanted, own, self.stable
         )
 
     async def step(self, spans: Mapping[int, ScanSpan]) -> Step:
-        """Tabs that are at the same place share it."""
+        """Run one step of the search. The user's tabs with the same search and position share
+        it."""
         asked = [self.visit.text(name) for name in (*FILTERS, "regex", "aborted", "until", "zone")]
         key = ("step", self.topic, self.start, self.limit, *asked, *self._fields, *spans.items())
         return await self.visit.shared(key, partial(self._step, spans))
@@ -198,12 +211,13 @@ class RecordSearch:
 
 
 class Step(NamedTuple):
-    """The records of one page, and the scan that has found them."""
+    """A step's result has the records for one page, and the scan that found them."""
 
     found: list[FoundRecord]
     scan: RecordScan
     undecoded: Failed | None
-    """Why records with a schema could not be decoded for the filter."""
+    """This is the registry's failure, if records with a schema could not be decoded for the
+    filter."""
 
 
 def _offsets(found: Mapping[int, Offset]) -> dict[int, int]:
@@ -213,7 +227,7 @@ def _offsets(found: Mapping[int, Offset]) -> dict[int, int]:
 async def fetch(
     client: Client, topic: str, number: int, offset: int, size: int, committed: bool
 ) -> wire.fetch.PartitionData:
-    """A `Fetch` of scans, once it has a client and a topic."""
+    """Fetch from one partition. With `client` and `topic` bound, this is the `Fetch` of a scan."""
     partition = TopicPartition(topic, number)
     return await records.fetch(client, partition, offset, max_bytes=size, committed=committed)
 
@@ -228,7 +242,8 @@ def _refuse_without_permission(topic: str, failures: Mapping[int, ClientError]) 
 
 @routes.page("/topics/{topic}/records", "records.html")
 async def listing(visit: Visit, topic: str) -> Data:
-    """One step of a search. `cursor` continues it, and is None at its end."""
+    """Run one step of a search. The result's `cursor` continues the search, or is None at its
+    end."""
     about = {"topic": topic, "summary": summary(await partitions_of(visit, topic))}
     with forms.beside_form(about):
         return {**about, **await _listing(visit, topic)}
@@ -266,7 +281,7 @@ async def _listing(visit: Visit, topic: str) -> Data:
 
 
 def _problems(reasons: Mapping[int, str]) -> list[str]:
-    """A sentence for each reason."""
+    """Return one sentence for each distinct reason why partitions could not be read."""
     by_reason: dict[str, list[int]] = {}
     for number, reason in sorted(reasons.items()):
         by_reason.setdefault(reason, []).append(number)
@@ -279,7 +294,7 @@ def _problems(reasons: Mapping[int, str]) -> list[str]:
 
 
 async def shown(visit: Visit, topic: str, found: FoundRecord, view: str, characters: int) -> Data:
-    """A record as pages show it."""
+    """Format a record for a page, with its key and value truncated to `characters`."""
     topic = topic_of(schemas.headers_of(found)) or topic
 
     async def decoded(name: str, field: RecordField | None) -> Data | None:
@@ -339,7 +354,7 @@ async def _one(visit: Visit, topic: str, partition: str, offset: str) -> FoundRe
 
 @routes.page("/topics/{topic}/records/{partition}/{offset}", "record.html")
 async def record(visit: Visit, topic: str, partition: str, offset: str) -> Data:
-    """One record, and what its batch says."""
+    """Show one record, with the header fields of its batch."""
     view = forms.choice(visit, "view", decoding.VIEWS)
     found = await _one(visit, topic, partition, offset)
     batch = found.batch
@@ -360,7 +375,7 @@ async def record(visit: Visit, topic: str, partition: str, offset: str) -> Data:
 
 @routes.raw("/topics/{topic}/records/{partition}/{offset}/{field}")
 async def field(visit: Visit, topic: str, partition: str, offset: str, field: str) -> Response:
-    """The exact bytes of a key or a value, or the whole record as JSON."""
+    """Download the exact bytes of a record's key or value, or the whole record as JSON."""
     found = await _one(visit, topic, partition, offset)
     name = f"{topic}-{found.partition}-{found.offset}"
     if field == "json":
@@ -376,7 +391,8 @@ async def field(visit: Visit, topic: str, partition: str, offset: str, field: st
 
 
 def attachment(name: str) -> dict[str, str]:
-    """The headers of a file that browsers save, and never show."""
+    """Return the HTTP headers that make a browser save a response as a file, and never render
+    it."""
     safe = "".join(x if x.isascii() and (x.isalnum() or x in "._-") else "_" for x in name[-200:])
     return {
         "content-type": "application/octet-stream",
@@ -389,8 +405,11 @@ def attachment(name: str) -> dict[str, str]:
 
 @routes.raw("/topics/{topic}/download")
 async def download(visit: Visit, topic: str) -> Response:
-    """All records of a search, whole, by partition and offset. Each `range`, such as `0:5-9`,
-    limits it to these offsets of a partition. With `decode`, they are decoded by their schemas."""
+    """Download all matches of a search as JSON lines, untruncated, by partition and offset.
+
+    Each parameter `range`, such as `0:5-9`, limits the download to these offsets of a partition.
+    With `decode`, records are decoded by their schemas.
+    """
     search = RecordSearch(visit, topic)
     await search.look(visit.text("partition").strip())
     spans = (await search.cursor()).spans
@@ -429,7 +448,8 @@ async def download(visit: Visit, topic: str) -> Response:
 
 
 class _Download(StreamingResponse):
-    """Closes its generator, which Starlette leaves open when the browser disconnects."""
+    """This response closes its generator, which Starlette leaves open if the browser
+    disconnects."""
 
     body_iterator: AsyncGenerator[bytes, None]
 
@@ -452,7 +472,8 @@ def _range(text: str) -> tuple[int, ScanSpan]:
 
 
 def _lines(topic: str, some: Iterable[FoundRecord], decoder: schemas.TopicDecoder | None) -> bytes:
-    """As `quorate consume --output json` prints them, and `quorate produce` takes them."""
+    """Serialize records as `quorate consume --output json` does, which `quorate produce` can
+    read."""
 
     def value(field: RecordField | None) -> object:
         return json_value(None if field is None else field.data)

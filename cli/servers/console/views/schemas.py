@@ -1,4 +1,4 @@
-"""The schema registry: subjects, their versions and differences, compatibility, new versions."""
+"""These views browse the schema registry, compare versions, and check and register new ones."""
 
 from __future__ import annotations
 
@@ -30,9 +30,9 @@ from partitions.tools.registry_client.client import (
 T = TypeVar("T")
 
 LISTED_S: Final = 10.0
-"""How long the list is kept: the registry sends the text of every subject for it."""
+"""The list of subjects is cached this long, since the registry sends every schema's text for it."""
 COMPARED_LINES_MAX: Final = 3000
-"""A comparison may take time with the square of this."""
+"""Longer schemas are not compared, because a diff can take quadratic time."""
 VERSIONS_SHOWN: Final = 200
 _SIGNS: Final = {"+": "added", "-": "removed", " ": "same", "@": "gap"}
 
@@ -40,13 +40,13 @@ routes = ConsoleRoutes()
 
 
 async def _ask(visit: Visit, work: Callable[[RegistryClient], T]) -> T:
-    """The registry's client blocks."""
+    """Call the user's registry client in a thread, because that client blocks."""
     return await trio.to_thread.run_sync(work, await client_of(visit), abandon_on_cancel=True)
 
 
 @routes.page("/schemas", "schemas.html", when_down=True)
 async def listing(visit: Visit) -> Data:
-    """The subjects that the user may see, each with its latest version."""
+    """List the subjects that the user may see, each with its latest version."""
     try:
         rows = await visit.shared("subjects", partial(_ask, visit, _subjects), LISTED_S)
     except Invalid as error:
@@ -66,7 +66,8 @@ def _subjects(client: RegistryClient) -> list[Data]:
 
 @routes.page("/schemas/{subject}", "schema.html", when_down=True)
 async def version(visit: Visit, subject: str) -> Data:
-    """A `version`, by default the latest, and how it differs from `against` or the one before."""
+    """Show a subject's `version` (default: latest) and its diff to `against` (default:
+    previous)."""
     wanted, against = visit.number("version", 0, 1), visit.number("against", 0, 1)
     work = partial(_ask, visit, partial(_version, subject, wanted, against))
     found = await visit.shared(("subject", subject, wanted, against), work)
@@ -108,14 +109,14 @@ def _laid_out(entry: SchemaEntry) -> decoding.Shown:
 
 
 def _editable(entry: SchemaEntry) -> str:
-    """The text that a new version begins with. It is never cut."""
+    """Return the untruncated schema text that prefills the form for a new version."""
     if _laid_out(entry).kind != "JSON":
         return entry.schema
     return msgspec.json.format(entry.schema.encode(errors="backslashreplace"), indent=2).decode()
 
 
 def _differences(old: str, new: str) -> list[tuple[str, str]] | None:
-    """The lines around each change, with their kinds. None if the schemas are too long."""
+    """Return a unified diff as pairs of kind and line, or None if the schemas are too long."""
     before, after = old.splitlines(), new.splitlines()
     if max(len(before), len(after)) > COMPARED_LINES_MAX:
         return None
@@ -125,7 +126,7 @@ def _differences(old: str, new: str) -> list[tuple[str, str]] | None:
 
 @routes.action("/schemas", when_down=True)
 async def create(visit: Visit) -> Done:
-    """The first version of a subject."""
+    """Create a subject by registering its first version."""
     subject = forms.required(visit, "subject", "the subject a name").strip()
     new = SchemaEntry(_text(visit), forms.choice(visit, "type", TYPES))
     return await _ask(visit, partial(_register, subject, new))
@@ -133,14 +134,14 @@ async def create(visit: Visit) -> Done:
 
 @routes.action("/schemas/{subject}/versions", when_down=True)
 async def register(visit: Visit, subject: str) -> Done:
-    """A new version, which has the type and the references of the latest one."""
+    """Register a new version, with the type and the references of the subject's latest version."""
     text = _text(visit)
     return await _ask(visit, lambda own: _register(subject, _successor(own, subject, text), own))
 
 
 @routes.action("/schemas/{subject}/check", when_down=True)
 async def check(visit: Visit, subject: str) -> Done:
-    """Whether the registry would take a new version. Nothing is changed."""
+    """Check whether a new version would be compatible, without registering it."""
     text = _text(visit)
     await _ask(visit, lambda own: _require_compatible(own, subject, _successor(own, subject, text)))
     return Done("It is compatible. Nothing is registered yet.", url("/schemas/{}", subject))
@@ -148,7 +149,7 @@ async def check(visit: Visit, subject: str) -> Done:
 
 @routes.action("/schemas/{subject}/level", when_down=True)
 async def set_level(visit: Visit, subject: str) -> Done:
-    """Give the subject a level of compatibility of its own."""
+    """Set the compatibility level of one subject."""
     forms.required(visit, "level", "a level")
     level = forms.choice(visit, "level", LEVELS)
     await _ask(visit, lambda client: client.set_level(subject, level))
@@ -177,7 +178,7 @@ def _require_compatible(client: RegistryClient, subject: str, new: SchemaEntry) 
 
 
 def _register(subject: str, new: SchemaEntry, client: RegistryClient) -> Done:
-    """The registry refuses what is not compatible, and names an equal version if there is one."""
+    """Register a schema. The registry rejects an incompatible one, and reuses an equal version."""
     try:
         number, found = client.register(subject, new, normalize=False)
     except RegistryRefused as error:

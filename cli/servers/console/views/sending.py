@@ -1,4 +1,5 @@
-"""The form that produces a record. By default it is encoded and placed like the topic's others."""
+"""This view produces a record, by default encoded and partitioned like the topic's other
+records."""
 
 from __future__ import annotations
 
@@ -33,9 +34,9 @@ ENCODINGS: Final[Mapping[str, Callable[[str], bytes]]] = {
     "int64": lambda text: int(text).to_bytes(8, signed=True),
 }
 AUTO: Final = "auto"
-"""Like the topic's other records: by its schema, as a number, or else as text."""
+"""This choice imitates the topic's records: it encodes by schema, as a number, or else as text."""
 RECENT: Final = 20
-"""The newest records, from which a form learns how a topic is encoded and partitioned."""
+"""This many of the newest records are sampled to learn how a topic is encoded and partitioned."""
 RECENT_S: Final = 1.0
 
 routes = ConsoleRoutes()
@@ -75,7 +76,8 @@ async def send(visit: Visit, topic: str) -> Done:
 
 
 async def _look(visit: Visit, topic: str) -> RecordSearch:
-    """With the offsets as they are now, and like a page: it waits for no partition that is down."""
+    """Return a search with fresh offsets. Like a page, it does not wait for unavailable
+    partitions."""
     visit.account.forget()
     search = RecordSearch(Visit(visit.site, visit.session, QueryParams()), topic)
     await search.look("")
@@ -99,7 +101,7 @@ async def _encoded(
 
 
 def _like(recent: Sequence[FoundRecord], field: str) -> str:
-    """The encoding of a number: that of the recent records, if all of them have the same."""
+    """Return the encoding for a number: the one that all recent records share, or else text."""
     given = [getattr(each, field).data for each in recent if getattr(each, field) is not None]
     kinds = {"text" if readable.integer(x) is None else f"int{8 * len(x)}" for x in given}
     return kinds.pop() if len(kinds) == 1 else "text"

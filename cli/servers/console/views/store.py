@@ -1,7 +1,7 @@
-"""The brokers' store: keys, their history, leases and locks. These pages change nothing.
+"""These read-only views show the key-value store: keys, their history, leases and locks.
 
-The store has users of its own. Each session gives its own login and secret, and the console has
-none. Keys are any bytes, so pages and addresses have them `spelled`.
+The store has users of its own. Each session supplies its own credentials and secret, and the
+console has none. Keys are arbitrary bytes, so pages and URLs escape them with `spelled`.
 """
 
 from __future__ import annotations
@@ -46,9 +46,9 @@ TIMEOUT_S: Final = 5.0
 KEYS: Final = 50
 VERSIONS: Final = 20
 LOCK_KEYS: Final = 20_000
-"""So many keys are searched for locks at once."""
+"""One request searches at most this many keys for locks."""
 SORTED_MAX: Final = 20_000
-"""The store only lists keys in their own order. For another, so many are read without values."""
+"""The store lists keys only in key order. For another order, up to this many are sorted here."""
 _ESCAPE: Final = re.compile(rb"\\(\\|x[0-9a-fA-F]{2})")
 
 routes = ConsoleRoutes()
@@ -56,7 +56,7 @@ routes = ConsoleRoutes()
 
 @dataclass(frozen=True)
 class Login:
-    """What a session has given for the store."""
+    """These are the credentials that a browser session has entered for the key-value store."""
 
     user: str = ""
     password: str = field(default="", repr=False)
@@ -64,14 +64,15 @@ class Login:
 
 
 class Ports(NamedTuple):
-    """Where the running brokers serve the store."""
+    """These are the addresses at which the running brokers serve the key-value store."""
 
     addresses: list[str]
     has_tls: bool
 
 
 class NoAccess(Exception):
-    """The store is off, or needs another login."""
+    """This is raised if the store is turned off, needs other credentials, or denies the
+    permission."""
 
     def __init__(self, state: str, reason: str = "") -> None:
         super().__init__(reason)
@@ -79,7 +80,8 @@ class NoAccess(Exception):
 
 
 def spelled(key: bytes) -> str:
-    r"""The key as text. A backslash is `\\`, and a byte that is not printable is like `\xff`."""
+    r"""Escape a key as text. A backslash becomes `\\`, and an unprintable byte looks like
+    `\xff`."""
     return "".join(
         each
         if each.isprintable()
@@ -89,7 +91,7 @@ def spelled(key: bytes) -> str:
 
 
 def unspelled(text: str) -> bytes:
-    """The reverse. Any other backslash stands for itself."""
+    """Turn the output of `spelled` back into a key. A backslash that starts no escape is kept."""
     return _ESCAPE.sub(
         lambda found: b"\\" if found[1] == b"\\" else bytes([int(found[1][1:], 16)]),
         text.encode(errors="surrogateescape"),
@@ -125,8 +127,11 @@ async def _ports(client: Client) -> Ports:
 
 
 def _tls(visit: Visit, stack: ExitStack) -> Tls:
-    """The console's TLS for the brokers. Users who log in do not get its certificate, since the
-    store would grant them the permissions of its name."""
+    """Return TLS settings for the store, derived from those that the console uses for brokers.
+
+    Users who log in do not get the console's client certificate, since the store would grant them
+    the permissions of its name.
+    """
     settings = dict(visit.target.client_settings)
 
     def file(pem: str) -> str:
@@ -144,7 +149,7 @@ def _tls(visit: Visit, stack: ExitStack) -> Tls:
 
 
 async def _with_store(visit: Visit, login: Login, work: Callable[[Store], Awaitable[T]]) -> T:
-    """Raises NoAccess and ViewRefused."""
+    """Connect to the store with `login` and run `work`. Raises NoAccess or ViewRefused."""
     from metadata.host.client import connect
 
     ports = await visit.shared(("store",), partial(_ports, visit.client))
@@ -179,7 +184,7 @@ async def _with_store(visit: Visit, login: Login, work: Callable[[Store], Awaita
 
 
 async def _page(visit: Visit, key: Hashable, work: Callable[[Store], Awaitable[Data]]) -> Data:
-    """`access` is ok, or why there is no data: off, login or denied."""
+    """Return a page's cached data. Its `access` is "ok", or else "off", "login" or "denied"."""
     login = visit.state.get("store", Login())
     about = {"access": "ok", "reason": "", "store_user": login.user, "has_login": login != Login()}
 
@@ -194,7 +199,7 @@ async def _page(visit: Visit, key: Hashable, work: Callable[[Store], Awaitable[D
 
 @routes.action("/store/login", changes=False)
 async def log_in(visit: Visit) -> Done:
-    """The login is tried, and kept until the session ends."""
+    """Verify credentials against the store, and keep them until the browser session ends."""
     login = Login(visit.text("user"), visit.text("password"), visit.text("secret"))
     if bool(login.user) != bool(login.password):
         raise ViewRefused("Give both a user and a password, or neither.", 400)
@@ -208,7 +213,7 @@ async def log_in(visit: Visit) -> Done:
 
 @routes.action("/store/logout", changes=False)
 async def log_out(visit: Visit) -> Done:
-    """Forget the login."""
+    """Remove the store's credentials from the browser session."""
     visit.state.pop("store", None)
     return Done("You are logged out of the store.", url("/store"))
 
@@ -230,14 +235,14 @@ def _row(found: KeyValue, view: str, most: int) -> Data:
 async def _keys(
     store: Store, prefix: bytes, start: bytes, most: int, values: bool
 ) -> list[KeyValue]:
-    """Those with a prefix, from `start` on. One more than `most` shows that there are more."""
+    """Return the keys with a prefix from `start` on: up to `most`, plus one if there are more."""
     return await store.range(
         start=max(prefix, start), end=prefix_end(prefix), limit=most + 1, keys_only=not values
     )
 
 
 async def _all_keys(store: Store, prefix: bytes) -> list[KeyValue]:
-    """Without their values. Raises ViewRefused if they are too many to sort."""
+    """Return all keys with a prefix, without values. Raises ViewRefused if too many to sort."""
     found = await _keys(store, prefix, b"", SORTED_MAX, values=False)
     if len(found) > SORTED_MAX:
         raise ViewRefused(
@@ -248,8 +253,11 @@ async def _all_keys(store: Store, prefix: bytes) -> list[KeyValue]:
 
 @routes.page("/store", "store.html")
 async def keys(visit: Visit) -> Data:
-    """The keys with a `prefix`. `next` is the value of `from` for the next page. In another
-    order than that of the keys, pages have numbers."""
+    """List the keys that have the query's `prefix`.
+
+    In key order, the result's `next` is the parameter `from` of the next page. In any other order,
+    pages are numbered.
+    """
     prefix, start = unspelled(visit.text("prefix")), unspelled(visit.text("from"))
     order, number = visit.text("sort"), visit.number("page", 1, 1)
 
@@ -276,8 +284,11 @@ async def keys(visit: Visit) -> Data:
 
 @routes.page("/store/keys/{key}", "store_key.html")
 async def history(visit: Visit, key: str) -> Data:
-    """A key's versions, from `revision` or from now back to its creation, or as far as the store
-    keeps them. `older` is the revision for the next page."""
+    """List a key's versions, newest first, starting at the query's `revision` or the current one.
+
+    The list goes back to the key's creation, or as far as the store keeps history. The result's
+    `older` is the revision for the next page.
+    """
     revision = visit.number("revision", 0, 0, forms.OFFSET_MAX)
     view = forms.choice(visit, "view", decoding.VIEWS)
 
@@ -302,7 +313,7 @@ async def history(visit: Visit, key: str) -> Data:
 
 @routes.raw("/store/keys/{key}/value")
 async def value(visit: Visit, key: str) -> Response:
-    """The exact bytes, now or at `revision`."""
+    """Download the exact bytes of a key's value, now or at the query's `revision`."""
     revision = visit.number("revision", 0, 0, forms.OFFSET_MAX)
     login = visit.state.get("store", Login())
     try:
@@ -319,7 +330,7 @@ async def value(visit: Visit, key: str) -> Response:
 
 @routes.page("/store/leases", "store_leases.html")
 async def leases(visit: Visit) -> Data:
-    """All leases."""
+    """List the store's leases."""
 
     async def read(store: Store) -> Data:
         return {"leases": await store.leases()}
@@ -335,7 +346,8 @@ async def leases(visit: Visit) -> Data:
 
 @routes.page("/store/locks", "store_locks.html")
 async def locks(visit: Visit) -> Data:
-    """Locks and elections, by the form of their keys. The oldest key holds each."""
+    """List locks and elections, recognized by the form of their keys. The oldest key is the
+    holder."""
     prefix, start = unspelled(visit.text("prefix")), unspelled(visit.text("from"))
     order, number = visit.text("sort"), visit.number("page", 1, 1)
 
@@ -358,7 +370,7 @@ async def locks(visit: Visit) -> Data:
 
 
 def _queues(found: list[KeyValue]) -> dict[bytes, list[KeyValue]]:
-    """The keys of each lock among these."""
+    """Group the keys that belong to locks by the lock's name, and ignore all other keys."""
     queues: dict[bytes, list[KeyValue]] = {}
     for each in found:
         name = each.key.rpartition(b"/")[0]
@@ -368,7 +380,7 @@ def _queues(found: list[KeyValue]) -> dict[bytes, list[KeyValue]]:
 
 
 def _standing(name: bytes, queue: list[KeyValue]) -> Data:
-    """What locks are sorted by."""
+    """Return the fields of a lock by which the list can be sorted."""
     holder = min(queue, key=lambda each: each.created)
     return {
         "name": spelled(name),
@@ -379,7 +391,10 @@ def _standing(name: bytes, queue: list[KeyValue]) -> Data:
 
 
 async def _lock(store: Store, name: bytes) -> Data | None:
-    """None if it was released meanwhile. A page of keys may have only some of a lock's."""
+    """Return a lock's holder and number of waiters, or None if it was released meanwhile.
+
+    The lock's keys are read again, because a page of keys may have only some of them.
+    """
     own = await store.range(prefix=name + b"/", limit=LOCK_KEYS, keys_only=True)
     queue = sorted((x for x in own if x.key == key_of(name, x.lease)), key=lambda x: x.created)
     holder = await store.get(queue[0].key) if queue else None

@@ -1,4 +1,4 @@
-"""The views of all subjects."""
+"""`ALL` lists the routes of every module of views, for the application to serve."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Topics: the list, the partitions and the settings of one, and all changes of them."""
+"""These views list, create, change and delete topics, and show their partitions and settings."""
 
 from __future__ import annotations
 
@@ -31,11 +31,11 @@ from partitions.tools.words import counted
 Partition = wire.metadata.MetadataResponsePartition
 
 COUNTED_MAX: Final = 1000
-"""Partitions whose offsets and sizes one page of the list asks for."""
+"""One page of the topic list fetches offsets and sizes for at most this many partitions."""
 SORTED_MAX: Final = 10_000
-"""The same for a list that is sorted by them."""
+"""Sorting a list by offsets or sizes fetches them for at most this many partitions."""
 SORTED_S: Final = 10.0
-"""How long they are kept then."""
+"""Offsets and sizes that were fetched for sorting are cached for this long."""
 PARTITIONS_MAX: Final = 100_000
 POLICY: Final = "cleanup.policy"
 
@@ -43,22 +43,25 @@ routes = ConsoleRoutes()
 
 
 class Usage(NamedTuple):
-    """What a partition holds. None: its leader does not tell it to this user."""
+    """These are a partition's offsets and sizes. An offset is None if the leader did not return
+    it."""
 
     first: int | None
     end: int | None
     sizes: dict[int, int]
-    """Bytes by broker."""
+    """This maps a broker's id to the size of its replica in bytes."""
     problem: str | None
 
     @property
     def offsets(self) -> int | None:
-        """The number of records, if compaction and markers have left no gaps."""
+        """Return the number of offsets, which exceeds the records if compaction or markers left
+        gaps."""
         return None if self.first is None or self.end is None else self.end - self.first
 
 
 async def partitions_of(visit: Visit, topic: str) -> list[Partition]:
-    """In order. Refused if the topic does not exist, or the user may not know."""
+    """Return a topic's partitions in order. Raises ViewRefused if it is missing or not
+    permitted."""
     metadata = await visit.shared(("topic", topic), partial(visit.client.metadata, [topic]))
     code = metadata.topics[0].error_code if metadata.topics else 0
     if code == ErrorCode.TOPIC_AUTHORIZATION_FAILED:
@@ -72,12 +75,13 @@ async def partitions_of(visit: Visit, topic: str) -> list[Partition]:
 
 
 def leader_of(part: Partition) -> int | None:
-    """None without one, and for a broker's guess."""
+    """Return a partition's leader, or None if it has none or the broker has only guessed one."""
     return part.leader_id if part.leader_id in part.isr_nodes else None
 
 
 def summary(parts: Sequence[Partition]) -> Data:
-    """The size and the health of a topic."""
+    """Count a topic's partitions and replicas, and its leaderless and under-replicated
+    partitions."""
     return {
         "partitions": len(parts),
         "replication_factor": max((len(each.replica_nodes) for each in parts), default=0),
@@ -89,7 +93,7 @@ def summary(parts: Sequence[Partition]) -> Data:
 async def _usage(
     client: Client, parts: Mapping[TopicPartition, Partition]
 ) -> dict[TopicPartition, Usage]:
-    """Partitions without a leader are not waited for."""
+    """Fetch the offsets and sizes of partitions, without waiting for those that have no leader."""
     led = [partition for partition, part in parts.items() if leader_of(part) is not None]
     firsts = await list_offsets(client, dict.fromkeys(led, EARLIEST))
     answering = [partition for partition in led if not isinstance(firsts[partition], ClientError)]
@@ -115,7 +119,7 @@ async def _usage(
 
 @routes.page("/topics", "topics.html")
 async def listing(visit: Visit) -> Data:
-    """All topics that the user may describe."""
+    """List the topics that the user may describe."""
     everything = {each.name or "": each.partitions for each in (await visit.metadata()).topics}
     own = [name for name in everything if visit.flag("internal") or not name.startswith("__")]
     health = await visit.health()
@@ -136,14 +140,15 @@ async def listing(visit: Visit) -> Data:
 
 
 def _head(name: str, parts: Sequence[Partition]) -> Data:
-    """What is known without asking the leaders. The worst `trouble` is the lowest."""
+    """Return the columns that need only metadata. A lower `trouble` means a worse state."""
     found = summary(parts)
     trouble = -2 if found["without_leader"] else -1 if found["under_replicated"] else 0
     return {"name": name, **found, "trouble": trouble}
 
 
 async def _rows(client: Client, shown: Mapping[str, Sequence[Partition]], most: int) -> list[Data]:
-    """The smallest topics are counted first, up to `most` partitions."""
+    """Build the topic list's rows. Usage is fetched for up to `most` partitions, small topics
+    first."""
     if not shown:
         return []
     by_size = sorted(shown, key=lambda name: len(shown[name]))
@@ -172,7 +177,7 @@ async def _rows(client: Client, shown: Mapping[str, Sequence[Partition]], most: 
 
 @routes.page("/topics/{topic}", "topic.html")
 async def partitions(visit: Visit, topic: str) -> Data:
-    """The partitions of a topic, with their replicas."""
+    """Show the partitions of a topic, with their replicas."""
     parts = await partitions_of(visit, topic)
     page, usage = await _page_of_partitions(visit, topic, parts)
     shown = {TopicPartition(topic, each.partition_index): each for each in page.rows}
@@ -199,7 +204,7 @@ async def partitions(visit: Visit, topic: str) -> Data:
 async def _page_of_partitions(
     visit: Visit, topic: str, parts: list[Partition]
 ) -> tuple[Paged[Partition], Mapping[TopicPartition, Usage]]:
-    """Only those of the page are asked for their offsets and sizes, unless the order needs all."""
+    """Return a page of partitions and their usage, which is fetched for all only to sort by it."""
     partitions = {TopicPartition(topic, each.partition_index): each for each in parts}
     usage: Mapping[TopicPartition, Usage] = {}
     if visit.sorts_by("first_offset", "next_offset", "bytes"):
@@ -231,7 +236,7 @@ def _plots(visit: Visit, topic: str) -> list[Plot]:
 
 @routes.page("/topics/{topic}/groups", "topic_groups.html")
 async def readers(visit: Visit, topic: str) -> Data:
-    """The groups with offsets or members in a topic. Only all groups together can tell."""
+    """List the groups with offsets or members in a topic, which takes a query of every group."""
     parts = await partitions_of(visit, topic)
     listed, missing = await lags.listed(visit)
     rows = await lags.rows_of_all(visit, listed)
@@ -273,7 +278,11 @@ def _place(part: Partition, usage: Usage) -> Data:
 def _partition(
     part: Partition, usage: Usage, behind: Mapping[tuple[int, int, int], int], down: set[int]
 ) -> Data:
-    """`behind` has entries by leader, partition and replica. Apache Kafka has only the sizes."""
+    """Build a partition's row, with how far each replica lags.
+
+    `behind` has the lag in Raft entries by leader, partition and replica. With Apache Kafka it is
+    empty, and only the difference in bytes is known.
+    """
     leader, number, sizes = leader_of(part), part.partition_index, usage.sizes
     whole = None if leader is None else sizes.get(leader)
     return {
@@ -297,7 +306,7 @@ def _partition(
 
 @routes.page("/topics/{topic}/settings", "topic_settings.html")
 async def settings(visit: Visit, topic: str) -> Data:
-    """Those that the topic has of its own come first, then those of the brokers."""
+    """List a topic's settings: its overrides first, then values from the brokers, then defaults."""
     parts = await partitions_of(visit, topic)
     rows = await visit.shared(
         ("settings", topic), partial(configs.describe, visit.client, ConfigOwner(TOPIC, topic))
@@ -308,7 +317,7 @@ async def settings(visit: Visit, topic: str) -> Data:
 
 
 def ordered_settings(visit: Visit, rows: Sequence[Data]) -> list[Data]:
-    """Values that are numbers are sorted as such."""
+    """Sort settings as the query requests, comparing numeric values as numbers."""
 
     def value(row: Data) -> object:
         text = row["value"]
@@ -318,7 +327,7 @@ def ordered_settings(visit: Visit, rows: Sequence[Data]) -> list[Data]:
 
 
 def setting_row(row: configs.SettingRow) -> Data:
-    """A setting with its default and its unit."""
+    """Build the table row of a setting, with its default and its unit."""
     others = [each["value"] for each in row["given"] if each["source"] == "default"]
     unit = unit_of(row["name"])
     return {
@@ -333,7 +342,7 @@ def setting_row(row: configs.SettingRow) -> Data:
 
 @routes.action("/topics")
 async def create(visit: Visit) -> Done:
-    """Empty numbers are the cluster's defaults."""
+    """Create a topic. An empty number of partitions or replicas means the cluster's default."""
     name = forms.required(visit, "name", "the topic a name").strip()
     count, factor = visit.text("partitions"), visit.text("replication_factor")
     replicas = forms.whole(factor, "The number of replicas", 1, 32767) if factor else -1
@@ -351,7 +360,7 @@ async def create(visit: Visit) -> Done:
 
 @routes.action("/topics/{topic}/settings")
 async def change(visit: Visit, topic: str) -> Done:
-    """Set one value, or with `unset` go back to that of the brokers."""
+    """Set one setting of a topic or, with the flag `unset`, remove the topic's override."""
     name = forms.required(visit, "name", "the name of a setting")
     if visit.flag("unset"):
         edit, outcome = SettingChange("unset", name), "no longer has a value of its own"
@@ -364,7 +373,7 @@ async def change(visit: Visit, topic: str) -> Done:
 
 @routes.action("/topics/{topic}/partitions")
 async def grow(visit: Visit, topic: str) -> Done:
-    """Add partitions."""
+    """Add partitions to a topic until it has the form's `total`."""
     total = forms.whole(visit.text("total"), "The number of partitions", 1, PARTITIONS_MAX)
     await topics.grow(visit.client, topic, total)
     return Done(f"Topic {topic} has {counted(total, 'partition')}.", url("/topics/{}", topic))
