@@ -12,21 +12,33 @@ _READS = Metric(
     "quorate_disk_reads_total",
     MetricKind.COUNTER,
     ("kind",),
-    "Reads of partitions' files by `num.io.threads`: `asked` for, or `ahead`.",
+    "Reads of partitions' files by the threads of `num.io.threads`. The kind is `asked` "
+    "for a read on demand, and `ahead` for read-ahead.",
 )
-_BYTES = Metric("quorate_disk_read_bytes_total", MetricKind.COUNTER, (), "Bytes of these reads.")
+_BYTES = Metric(
+    "quorate_disk_read_bytes_total",
+    MetricKind.COUNTER,
+    (),
+    "Bytes that the threads of `num.io.threads` have read from partitions' files.",
+)
 _FAILURES = Metric(
     "quorate_disk_read_failures_total",
     MetricKind.COUNTER,
     (),
-    "Waits for a read that took longer than `log.read.timeout.ms`, or lacked a descriptor or "
-    "memory. They are repeated.",
+    "Disk reads that took longer than `log.read.timeout.ms`, or failed for lack of a file "
+    "descriptor or memory. They are retried.",
 )
 _QUEUED = Metric(
-    "quorate_disk_reads_queued", MetricKind.GAUGE, (), "Reads that have not begun yet."
+    "quorate_disk_reads_queued",
+    MetricKind.GAUGE,
+    (),
+    "Disk reads that are queued and have not begun yet.",
 )
 _BUFFER = Metric(
-    "quorate_disk_read_buffer_bytes", MetricKind.GAUGE, (), "Used part of `log.read.buffer.bytes`."
+    "quorate_disk_read_buffer_bytes",
+    MetricKind.GAUGE,
+    (),
+    "Bytes in the buffer for disk reads, which `log.read.buffer.bytes` limits.",
 )
 DISK_READS = Section("Reads from the disk", (_READS, _BYTES, _FAILURES, _QUEUED, _BUFFER))
 

@@ -18,13 +18,15 @@ _LIMIT = Metric(
     "quorate_disk_unsynced_limit_bytes",
     MetricKind.GAUGE,
     (),
-    "The unsynced bytes at which producers wait: a 32nd of the memory, at least 16 MiB.",
+    "The number of unsynced bytes at which producers have to wait: 1/32 of the memory, "
+    "and at least 16 MiB.",
 )
 _BEHIND = Metric(
     "quorate_disk_behind_seconds_total",
     MetricKind.COUNTER,
     (),
-    "Time in which producers or other leaders were held back, by that limit or by `wal.max.bytes`.",
+    "Time during which producers or other brokers' leaders were held back, by "
+    "`quorate_disk_unsynced_limit_bytes` or by `wal.max.bytes`.",
 )
 DISK_WRITES = Section("Writes to the disk", (_UNSYNCED, _LIMIT, _BEHIND))
 

@@ -42,7 +42,7 @@ def answer(sources: Sources, request: http.HttpRequest) -> AdminResponse:
     if request.path == "/cluster" and sources.properties is not None:
         own = membership.of_broker(sources.properties, sources.facts().controller)
         return AdminResponse(200, http.JSON, iter((membership.encode(own),)))
-    return text_answer(404, f"there are {', '.join(PATHS)}, {stopping.PATH}\n")
+    return text_answer(404, f"not found; the paths are {', '.join(PATHS)}, {stopping.PATH}\n")
 
 
 def stop_answer(node: int, request: http.HttpRequest, risks: list[StopRisk]) -> AdminResponse:

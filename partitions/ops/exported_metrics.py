@@ -61,15 +61,15 @@ _DEAD_LETTER_ERRORS = Metric(
     "quorate_dead_letter_errors_total",
     _C,
     (),
-    "Batches of dead letters that could not be written. They are written again.",
+    "Batches of dead letters that could not be written. They are retried.",
 )
 
 _THROTTLES = Metric(
     "quorate_client_throttle_seconds",
     _G,
     ("quota", "user", "client_id"),
-    "How long a client that is over its quota still has to wait. A label is missing if all share "
-    f"the quota. Only the {THROTTLES_MAX} clients with the longest times.",
+    "How long a client that is over its quota still has to wait. A label is missing if all users "
+    f"or client ids share the quota. Only the {THROTTLES_MAX} longest waits are listed.",
 )
 
 REQUESTS = Section(
@@ -100,7 +100,7 @@ REQUESTS = Section(
             "quorate_throttle_seconds_total",
             _C,
             ("api",),
-            "The time for which clients had to wait.",
+            "Total time for which clients had to wait because they were over their quotas.",
         ),
         _THROTTLES,
         Metric("quorate_connections", _G, (), "Open client connections."),
@@ -137,16 +137,23 @@ REQUESTS = Section(
             "quorate_request_budget_used_bytes",
             _G,
             (),
-            "Bytes of requests that are incomplete or unanswered, of queued.max.request.bytes.",
+            "Bytes of requests that are incomplete or unanswered. queued.max.request.bytes limits "
+            "them.",
         ),
         Metric(
             "quorate_request_budget_waiting_connections",
             _G,
             (),
-            "Connections that are paused because the budget has no space for their request.",
+            "Connections that are paused because their next request does not fit into "
+            "queued.max.request.bytes.",
         ),
         Metric("quorate_response_budget_used_bytes", _G, (), "Bytes of responses not yet sent."),
-        Metric("quorate_response_budget_limit_bytes", _G, (), "Limit of the bytes not yet sent."),
+        Metric(
+            "quorate_response_budget_limit_bytes",
+            _G,
+            (),
+            "Limit on the bytes of responses not yet sent.",
+        ),
         _SESSIONS,
         _IN_SESSIONS,
         _SHARE_SESSIONS,
@@ -157,7 +164,8 @@ REQUESTS = Section(
             "quorate_dead_letters_stuck_seconds",
             _G,
             (),
-            "For how long this broker has failed to write the dead letters of some group, or 0.",
+            "How long this broker has been unable to write the dead letters of a share group, or "
+            "0.",
         ),
         Metric(
             "quorate_dead_letters_waiting",
@@ -176,14 +184,15 @@ REQUESTS = Section(
             "quorate_delay_overdue_records",
             _G,
             ("topic",),
-            "Waiting records whose delivery time has passed.",
+            "Records in a delay topic that are still waiting although their delivery time has "
+            "passed.",
         ),
         Metric(
             "quorate_delay_kept_records",
             _G,
             ("topic",),
-            "Records that the target has refused, and that are kept until they are retried or "
-            "dropped.",
+            "Records of a delay topic that its target topic has refused, and that are kept until "
+            "they are retried or dropped.",
         ),
         Metric(
             "quorate_delay_delivered_records_total",
@@ -243,9 +252,24 @@ REQUESTS = Section(
 TRAFFIC = Section(
     "Traffic of producers and consumers",
     (
-        Metric("quorate_batches_in_total", _C, (), "Batches appended by leaders here."),
-        Metric("quorate_messages_in_total", _C, (), "Messages in these batches."),
-        Metric("quorate_batch_bytes_in_total", _C, (), "Bytes of these batches, as stored."),
+        Metric(
+            "quorate_batches_in_total",
+            _C,
+            (),
+            "Batches appended to the partitions that this broker leads.",
+        ),
+        Metric(
+            "quorate_messages_in_total",
+            _C,
+            (),
+            "Records appended to the partitions that this broker leads.",
+        ),
+        Metric(
+            "quorate_batch_bytes_in_total",
+            _C,
+            (),
+            "Bytes of batches appended to the partitions that this broker leads, as stored.",
+        ),
         Metric("quorate_reads_total", _C, (), "Partition reads that returned records."),
         Metric(
             "quorate_batch_bytes_out_total",
@@ -255,10 +279,25 @@ TRAFFIC = Section(
             "and dead letters.",
         ),
         Metric("quorate_topic_batches_in_total", _C, ("topic",), "Batches appended, by topic."),
-        Metric("quorate_topic_messages_in_total", _C, ("topic",), "Messages appended."),
-        Metric("quorate_topic_batch_bytes_in_total", _C, ("topic",), "Bytes appended."),
-        Metric("quorate_topic_reads_total", _C, ("topic",), "Reads that returned records."),
-        Metric("quorate_topic_batch_bytes_out_total", _C, ("topic",), "These bytes, by topic."),
+        Metric("quorate_topic_messages_in_total", _C, ("topic",), "Records appended, by topic."),
+        Metric(
+            "quorate_topic_batch_bytes_in_total",
+            _C,
+            ("topic",),
+            "Bytes of batches appended, by topic.",
+        ),
+        Metric(
+            "quorate_topic_reads_total",
+            _C,
+            ("topic",),
+            "Partition reads that returned records, by topic.",
+        ),
+        Metric(
+            "quorate_topic_batch_bytes_out_total",
+            _C,
+            ("topic",),
+            "Bytes of batches read, by topic.",
+        ),
         Metric(
             "kafka_server_brokertopicmetrics_messagesin_total",
             _C,
@@ -324,8 +363,8 @@ _UNSTABLE = Metric(
     "quorate_partition_last_stable_offset_lag",
     _G,
     _PARTITION,
-    "High watermark less last stable offset: what consumers with read_committed cannot read yet. "
-    "If it only grows, a transaction is stuck: `quorate txn list` shows it.",
+    "High watermark minus last stable offset: what consumers with read_committed cannot "
+    "read yet. If it only grows, a transaction is stuck: `quorate txn list` shows it.",
 )
 
 PARTITIONS = Section(
@@ -368,17 +407,17 @@ PARTITIONS = Section(
             "quorate_replica_lag_entries",
             _G,
             (*_PARTITION, "replica"),
-            "Partitions led here: entries (mostly batches) that the broker `replica` is not "
-            "known to have stored durably.",
+            "For partitions led here: how many Raft entries (mostly batches) the follower on "
+            "broker `replica` is not known to have stored durably.",
         ),
         Metric(
             "quorate_metrics_rows_left_out",
             _G,
             ("of",),
-            "Partitions, topics, groups, committed offsets (of the groups that have rows) and "
-            "partitions of share groups without rows of their own, because there are too many. "
-            "Metrics that are totals include them. Groups whose ids have more than 255 characters "
-            "count here too.",
+            "How many partitions, topics, groups, committed offsets and partitions of share "
+            "groups have no series of their own, because there are too many. Totals still include "
+            "them. Committed offsets only count for groups that have series. Groups whose ids "
+            "have more than 255 characters count here too.",
         ),
         _alias("kafka_server_replicamanager_partitioncount", _COPIES),
         _alias("kafka_server_replicamanager_leadercount", _LEADERS),
@@ -396,8 +435,8 @@ PARTITIONS = Section(
             "kafka_topic_partition_current_offset",
             _G,
             _PARTITION,
-            "Partitions led here: the high watermark. This metric and the following ones are "
-            "exported by the leader only, so each partition appears once in the cluster.",
+            "The high watermark. Only a partition's leader exports the `kafka_topic_partition_*` "
+            "metrics, so each partition appears once in the cluster.",
         ),
         Metric("kafka_topic_partition_oldest_offset", _G, _PARTITION, "The log start offset."),
         Metric("kafka_topic_partition_leader", _G, _PARTITION, "The leader's node id."),
@@ -440,13 +479,15 @@ COMPACTION = Section(
             "quorate_compaction_read_bytes_total",
             _C,
             (),
-            "Bytes that successful compactions have read. They read what is new twice.",
+            "Bytes that successful compactions have read. Data that was not compacted before is "
+            "read twice.",
         ),
         Metric(
             "quorate_compaction_saved_bytes_total",
             _C,
             (),
-            "Bytes of the files that compactions have replaced, less those of the new ones.",
+            "Bytes that compactions have freed: the size of the replaced files minus that of the "
+            "new ones.",
         ),
         _LONGEST,
         _UNCLEANABLE,
@@ -460,7 +501,7 @@ COMPACTION = Section(
             "quorate_partition_dirty_bytes",
             _G,
             _PARTITION,
-            "Bytes of compacted topics that can be compacted, and never were.",
+            "Bytes that are eligible for compaction, and have never been compacted.",
         ),
         Metric(
             "quorate_partition_dirty_ratio",
@@ -532,14 +573,19 @@ CONSENSUS = Section(
         ),
         Metric("quorate_raft_frames_received_total", _C, (), "Frames from other brokers."),
         Metric("quorate_raft_frames_sent_total", _C, (), "Frames to other brokers."),
-        Metric("quorate_engine_passes_total", _C, (), "Passes of the Raft engine over its work."),
+        Metric(
+            "quorate_engine_passes_total",
+            _C,
+            (),
+            "Iterations of the event loop in which the Raft engine ran.",
+        ),
         Metric(
             "quorate_event_loop_pause_seconds",
             _H,
             (),
-            "Pauses in which the event loop did not look for input, counted from when the broker "
-            "began to serve clients: the loop worked, waited for the disk, or got no processor. "
-            "Those below 1 ms are not counted.",
+            "Pauses in which the event loop did not poll for input, because it was busy, waited "
+            "for the disk, or got no CPU. They are counted from when the broker began to serve "
+            "clients, and only from 1 ms up.",
         ),
         Metric(
             "quorate_event_loop_pause_max_seconds",
@@ -551,8 +597,8 @@ CONSENSUS = Section(
             "quorate_event_loop_pause_cpu_max_seconds",
             _G,
             ("window",),
-            "The most processor time that the loop used in one pause. If it is much less than the "
-            "longest pause, the loop waited: for a core, the disk or another thread.",
+            "The most CPU time that the event loop used in one pause. If it is much less than the "
+            "longest pause, the loop was waiting for a core, the disk or another thread.",
         ),
         Metric(
             "quorate_wal_sync_seconds", _H, (), "Duration of each fdatasync of the write-ahead log."
@@ -567,26 +613,54 @@ CONSENSUS = Section(
             "quorate_wal_rounds_synced_in_place_total",
             _C,
             (),
-            "Small syncs that ran on the event loop, not on the storage thread.",
+            "Small syncs of the write-ahead log that ran on the event loop, not on the storage "
+            "thread.",
         ),
         Metric("quorate_wal_written_bytes_total", _C, (), "Bytes written to the write-ahead log."),
         Metric(
             "quorate_wal_referenced_bytes_total",
             _C,
             (),
-            "Bytes of batches that were written only to their segments.",
+            "Bytes of large batches that were written only to their partitions' segments, and not "
+            "copied into the write-ahead log.",
         ),
-        Metric("quorate_wal_unsynced_bytes", _G, (), "Bytes written that are not durable yet."),
+        Metric(
+            "quorate_wal_unsynced_bytes",
+            _G,
+            (),
+            "Bytes written to the write-ahead log that are not durable yet.",
+        ),
         Metric("quorate_wal_parts", _G, (), "Segments of the write-ahead log, without spares."),
-        Metric("quorate_wal_parts_bytes", _G, (), "Size of these files and the spares."),
-        Metric("quorate_wal_limit_bytes", _G, (), "The bound of that size: see `wal.max.bytes`."),
-        Metric("quorate_wal_spares", _G, (), "Preallocated spare files."),
-        Metric("quorate_wal_rolls_total", _C, (), "Files started."),
+        Metric(
+            "quorate_wal_parts_bytes",
+            _G,
+            (),
+            "Size of the write-ahead log's segments, including the spare files.",
+        ),
+        Metric(
+            "quorate_wal_limit_bytes",
+            _G,
+            (),
+            "Limit on the size of the write-ahead log: see `wal.max.bytes`.",
+        ),
+        Metric(
+            "quorate_wal_spares",
+            _G,
+            (),
+            "Spare files that are preallocated for the next segments of the write-ahead log.",
+        ),
+        Metric(
+            "quorate_wal_rolls_total",
+            _C,
+            (),
+            "Times that the write-ahead log has rolled to a new segment.",
+        ),
         Metric(
             "quorate_wal_rolls_without_spare_total",
             _C,
             (),
-            "Files started without a spare: their syncs take longer.",
+            "Segments of the write-ahead log that were started without a preallocated spare file. "
+            "Their syncs take longer.",
         ),
     ),
 )
@@ -620,9 +694,9 @@ CLUSTER = Section(
             "quorate_health_warnings",
             _G,
             ("cause",),
-            "What this broker finds for `quorate cluster status`, by the causes of the "
-            "troubleshooting page. "
-            "majority_in_one_rack counts partitions and the metadata quorum, on the controller.",
+            "Warnings that this broker reports to `quorate cluster status`, by cause; the "
+            "troubleshooting page explains each cause. majority_in_one_rack is reported by the "
+            "controller, and counts partitions and the metadata quorum.",
         ),
         Metric("quorate_ready", _G, (), "1 while /readyz returns 200."),
         Metric(
@@ -635,9 +709,15 @@ CLUSTER = Section(
             "quorate_disk_size_bytes",
             _G,
             (),
-            "Size of the file system of log.dirs; of several, that with the least free space.",
+            "Size of the file system of log.dirs. If there are several, it is the one with the "
+            "least free space.",
         ),
-        Metric("quorate_disk_free_bytes", _G, (), "Free space on that file system."),
+        Metric(
+            "quorate_disk_free_bytes",
+            _G,
+            (),
+            "Free space on the file system of log.dirs. If there are several, it is the least.",
+        ),
         Metric(
             "quorate_disk_free_min_bytes",
             _G,
@@ -661,8 +741,9 @@ TRANSACTIONS = Section(
             "quorate_transactions",
             _G,
             ("state",),
-            "Transactional ids that this broker coordinates. Ongoing: with an open transaction. "
-            "PrepareCommit and PrepareAbort: decided, but not all partitions know it yet.",
+            "Transactional ids that this broker coordinates, by state. Ongoing: with an open "
+            "transaction. PrepareCommit and PrepareAbort: decided, but not all markers are "
+            "written yet.",
         ),
         Metric(
             "quorate_transactions_timed_out_total",
@@ -675,9 +756,9 @@ TRANSACTIONS = Section(
             "quorate_transaction_markers_missing",
             _G,
             (),
-            "Partitions that do not know the end of a decided transaction yet, summed over the "
-            "transactions. If it stays above 0 without new transactions, a partition has no "
-            "leader, or fewer connected replicas than min.insync.replicas.",
+            "Commit and abort markers of decided transactions that are not written yet. If it "
+            "stays above 0 without new transactions, a partition has no leader, or fewer "
+            "connected replicas than min.insync.replicas.",
         ),
     ),
 )
@@ -689,20 +770,21 @@ FAULTS = Section(
             "quorate_contained_exceptions_total",
             _C,
             ("place",),
-            "Unexpected exceptions that ended a request, a connection or one run of a periodic "
+            "Unexpected exceptions that aborted a request, a connection or one run of a periodic "
             "task (`duty NAME`). Each is a bug; the log has the traceback of the first one.",
         ),
     ),
 )
 
 WORKER_UP = Metric(
-    "quorate_worker_up", _G, ("broker",), "Whether the broker is among the samples on this page."
+    "quorate_worker_up", _G, ("broker",), "1 if this scrape includes the broker's metrics, else 0."
 )
 WORKER_STARTS = Metric(
     "quorate_worker_starts_total",
     _C,
     ("broker",),
-    "How often the broker's process was started. Above 1, it has ended or hung.",
+    "How often the broker's process was started. Above 1, it has exited or hung, and was "
+    "restarted.",
 )
 WORKERS = Section("Several brokers on one machine", (WORKER_UP, WORKER_STARTS))
 """The supervisor process of `broker.workers` exports these metrics; the brokers do not."""

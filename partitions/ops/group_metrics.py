@@ -23,9 +23,10 @@ _LAG = Metric(
     "quorate_group_lag",
     _G,
     ("group", *PARTITION),
-    "High watermark less committed offset, as in Kafka: offsets without a record count, too. "
-    "The partition's leader is asked at each scrape; while no replica answers, the last answer "
-    "counts. Where a group that subscribes has not committed, all records of the partition count.",
+    "High watermark minus committed offset, as in Kafka: offsets without a record count, "
+    "too. The partition's leader is queried at each scrape; while no replica answers, the "
+    "last answer is used. If the group subscribes to a partition but has not committed "
+    "there, all its records count.",
 )
 _CONSUMER = ("consumergroup", *PARTITION)
 
@@ -43,14 +44,14 @@ GROUPS = Section(
             "quorate_groups",
             _G,
             (),
-            "Groups that this broker coordinates. This metric and the following ones are exported "
-            "by the coordinator only, so each group appears once in the cluster.",
+            "Groups that this broker coordinates. Only a group's coordinator exports the metrics "
+            "of consumer groups, so each group appears once in the cluster.",
         ),
         Metric(
             KAFKA_COUNTS.format(""),
             _G,
             ("protocol",),
-            "These groups, by the protocol of their members.",
+            "Groups that this broker coordinates, by the protocol of their members.",
         ),
         Metric(
             KAFKA_COUNTS.format("consumer_"),
@@ -71,21 +72,22 @@ GROUPS = Section(
             "quorate_group_lag_records",
             _G,
             ("group",),
-            "The group's lag in all its partitions, also in those without rows. The row without a "
-            "label is the sum of the groups without rows.",
+            "The group's total lag, including partitions that have no series of their own. The "
+            "series without a label is the sum of the groups that have none.",
         ),
         Metric(
             "quorate_group_lags_unknown",
             _G,
             (),
-            "Partitions of groups, also of share groups, whose lag is missing because none of "
+            "Partitions whose lag for a consumer group or share group is unknown, because none of "
             "their replicas has answered yet.",
         ),
         Metric(
             "quorate_group_rebalances_total",
             _C,
             ("group",),
-            "Rebalances since this broker coordinates the group. Its log has their causes.",
+            "Rebalances since this broker became the group's coordinator. The broker's log has "
+            "their causes.",
         ),
         alias("kafka_consumergroup_members", _MEMBERS, ("consumergroup",)),
         alias("kafka_consumergroup_current_offset", _OFFSET, _CONSUMER),
@@ -116,44 +118,45 @@ SHARE_GROUPS = Section(
             "quorate_share_group_lag",
             _G,
             _SHARED,
-            "Offsets that are not done, as in Kafka: their records wait, or members have locked "
-            "them. Offsets without a record count until a member has read past them. Exported by "
-            "the broker that keeps the group's state.",
+            "Offsets that the share group has not finished, as in Kafka: their records are "
+            "available or acquired. Offsets without a record count until a member has read past "
+            "them. Exported by the broker that stores the group's state.",
         ),
         Metric(
             "quorate_share_group_locked_records",
             _G,
             _SHARED,
-            "Records that members have now. This metric and the following ones are exported by the "
-            "partition's leader; the gauges while members read the partition.",
+            "Records that members have currently acquired. This metric and the following ones are "
+            "exported by the partition's leader, the gauges only while members read the "
+            "partition.",
         ),
         Metric(
             "quorate_share_group_redelivered_records",
             _G,
             _SHARED,
-            "Records that are not done after a delivery: they are locked again, or wait for that.",
+            "Unfinished records that were delivered before: they are acquired again, or wait for "
+            "redelivery.",
         ),
         Metric(
             "quorate_share_group_backoff_records",
             _G,
             _SHARED,
-            "Records that pause after a failed delivery (`share.redelivery.backoff.ms`). Also "
-            "exported after the last member has left.",
+            "Records that wait out the backoff after a failed delivery "
+            "(`share.redelivery.backoff.ms`). Also exported after the last member has left.",
         ),
         Metric(
             "kafka_server_sharepartitionmetrics_inflightmessagecount",
             _G,
             _SHARED,
-            "Records from the first one that is not done to the last one that was read for the "
-            "group, without finished ones: the group's `share.partition.max.record.locks` "
-            "limits them.",
+            "Records in flight: those that were read for the share group and are not finished. "
+            "The group's `share.partition.max.record.locks` limits them.",
         ),
         _ACKNOWLEDGED,
         Metric(
             "quorate_share_group_deliveries_total",
             _C,
             ("group",),
-            "Records that members got from this broker, each time that they got them. Only the "
+            "Records that this broker has delivered to members, including redeliveries. Only the "
             f"first {GROUPS_MAX} groups have counters, until they are deleted.",
         ),
         Metric(
@@ -179,7 +182,7 @@ SHARE_GROUPS = Section(
             "kafka_server_sharegroupmetrics_recordacknowledgements_total",
             _C,
             ("ackType",),
-            "Records that members of all groups have acknowledged.",
+            "Records that members of all share groups have acknowledged.",
         ),
     ),
 )

@@ -53,7 +53,7 @@ def readiness(facts: ReadinessFacts) -> Readiness:
     """Return the result of the readiness check, with every reason not to use this broker."""
     reasons = []
     if facts.engine_stuck:
-        reasons.append("the engine is stuck, and the process is about to end")
+        reasons.append("the engine is stuck, and the process is about to exit")
     if facts.draining:
         reasons.append(
             "the broker is draining: it is stopping, was drained, or its disk is full or slow"

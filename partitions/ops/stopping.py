@@ -34,7 +34,9 @@ def nodes_of(node: int, query: str, names: Container[str] = (WITH, WORKER)) -> l
     given = [each for each in query.split("&") if each.partition("=")[0] in names]
     others = [int(found[1]) for each in given if (found := _OTHER.fullmatch(each))]
     if len(others) < len(given) or len(others) >= NODES_MAX:
-        raise ValueError(f"each {WITH}= needs the id of a broker, for fewer than {NODES_MAX}")
+        raise ValueError(
+            f"each {WITH}= needs the id of a broker; at most {NODES_MAX - 1} are allowed"
+        )
     return sorted({node, *others})
 
 

@@ -29,19 +29,44 @@ class ScrubStatistics(NamedTuple):
 
 
 _SCRUB = (
-    Metric("quorate_scrub_read_bytes_total", _C, (), "Bytes that the scrub has verified."),
-    Metric("quorate_scrub_passes_total", _C, (), "Passes over all replicas that it has ended."),
-    Metric("quorate_scrub_corrupt_replicas_total", _C, (), "Replicas that it took offline."),
-    Metric("quorate_scrub_replicas_left", _G, (), "Replicas that this pass has yet to verify."),
+    Metric(
+        "quorate_scrub_read_bytes_total",
+        _C,
+        (),
+        "Bytes that the scrub, the background check of stored data, has verified.",
+    ),
+    Metric(
+        "quorate_scrub_passes_total",
+        _C,
+        (),
+        "Passes over all replicas that the scrub has completed.",
+    ),
+    Metric(
+        "quorate_scrub_corrupt_replicas_total",
+        _C,
+        (),
+        "Replicas that the scrub has found corrupt and taken offline.",
+    ),
+    Metric(
+        "quorate_scrub_replicas_left",
+        _G,
+        (),
+        "Replicas that the scrub's current pass has yet to verify.",
+    ),
     Metric(
         "quorate_scrub_finished_timestamp_seconds",
         _G,
         (),
-        "End of the last complete pass, in seconds since 1970; or 0.",
+        "End of the scrub's last complete pass, in seconds since 1970; or 0.",
     ),
 )
 _INDEXES = (
-    Metric("quorate_index_cache_bytes", _G, (), "Used part of `log.index.cache.bytes`."),
+    Metric(
+        "quorate_index_cache_bytes",
+        _G,
+        (),
+        "Bytes in the index cache, which `log.index.cache.bytes` limits.",
+    ),
     Metric("quorate_index_cache_hits_total", _C, (), "Index pages found in the cache."),
     Metric("quorate_index_cache_misses_total", _C, (), "Index pages read from their files."),
     Metric("quorate_indexes_rebuilt_total", _C, (), "Damaged indexes that were rebuilt."),

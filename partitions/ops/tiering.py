@@ -22,19 +22,31 @@ _PARTITION = ("topic", "partition")
 
 _COUNTERS = (
     Metric(f"{_KAFKA}copyrequests_total", _C, (), "Uploads of segments that were begun."),
-    Metric(f"{_KAFKA}copyerrors_total", _C, (), "Uploads that have failed."),
+    Metric(f"{_KAFKA}copyerrors_total", _C, (), "Uploads to the object store that have failed."),
     Metric(f"{_KAFKA}copybytes_total", _C, (), "Bytes of uploads that have succeeded."),
-    Metric(f"{_KAFKA}deleterequests_total", _C, (), "Requests to remove objects."),
-    Metric(f"{_KAFKA}deleteerrors_total", _C, (), "Removal requests that have failed."),
+    Metric(
+        f"{_KAFKA}deleterequests_total", _C, (), "Requests to delete objects from the object store."
+    ),
+    Metric(f"{_KAFKA}deleteerrors_total", _C, (), "Requests to delete objects that have failed."),
     Metric(f"{_KAFKA}fetchrequests_total", _C, (), "Requests to the object store for consumers."),
-    Metric(f"{_KAFKA}fetcherrors_total", _C, (), "Reads of consumers that have failed."),
+    Metric(
+        f"{_KAFKA}fetcherrors_total",
+        _C,
+        (),
+        "Consumers' reads from the object store that have failed.",
+    ),
     Metric(
         f"{_KAFKA}fetchbytes_total",
         _C,
         (),
         "Bytes that were read from the object store for consumers.",
     ),
-    Metric("quorate_remote_objects_removed_total", _C, (), "Objects that were removed."),
+    Metric(
+        "quorate_remote_objects_removed_total",
+        _C,
+        (),
+        "Objects that were deleted from the object store.",
+    ),
     Metric("quorate_remote_reads_damaged_total", _C, (), "Reads of missing or damaged objects."),
     Metric(
         "quorate_remote_scrub_bytes_total",
@@ -46,15 +58,17 @@ _COUNTERS = (
         "quorate_remote_bad_segments_found_total",
         _C,
         (),
-        "Segments whose objects a leader has found missing or damaged, without a consumer.",
+        "Segments whose objects a leader has found missing or damaged by itself, rather than "
+        "in a consumer's read.",
     ),
 )
 _REQUESTS = Metric(
     "quorate_remote_requests_total",
     _C,
     ("kind",),
-    "All requests to the object store: `put`, `get`, `copy`, `list`, `delete`. The parts of an "
-    "upload, and retries within a request's time, count as one.",
+    "All requests to the object store: `put`, `get`, `copy`, `list`, `delete`. A "
+    "multipart upload counts as one request, and so do retries within a request's "
+    "timeout.",
 )
 _GAUGES = (
     Metric(
@@ -63,12 +77,19 @@ _GAUGES = (
         (),
         "1 while tiered storage has a problem on this broker; `quorate cluster status` names it.",
     ),
-    Metric("quorate_remote_cache_bytes", _G, (), "Used part of `remote.log.reader.cache.bytes`."),
+    Metric(
+        "quorate_remote_cache_bytes",
+        _G,
+        (),
+        "Bytes in the cache for reads from the object store, which "
+        "`remote.log.reader.cache.bytes` limits.",
+    ),
     Metric(
         "quorate_remote_deleted_topics",
         _G,
         (),
-        "Deleted topics whose folders the controller still empties, or checks for late uploads.",
+        "Deleted topics whose objects the controller is still removing, or that it still "
+        "checks for late uploads.",
     ),
 )
 _SUMS = {
@@ -89,7 +110,7 @@ _SUMS = {
         "quorate_remote_bad_segments",
         _G,
         (),
-        "Segments in which the current leader has found a bad object.",
+        "Segments in which the current leader has found a missing or damaged object.",
     ),
 }
 _EACH = {

@@ -144,7 +144,7 @@ def of_delay_topic_contents(
         yield HealthWarning(
             HealthCause.DELAY_TOPIC_SPLITS_KEYS,
             f"{topic} has fewer partitions than its target, so a key's delayed records reach "
-            f"another partition than its others; add partitions to {topic}",
+            f"a different partition than its other records; add partitions to {topic}",
             [topic],
         )
 

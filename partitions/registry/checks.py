@@ -285,7 +285,7 @@ def find(
     deadline_s = now_s() + WORK_SECONDS_MAX
     for each in similar:
         if now_s() > deadline_s:
-            text = "The subject's versions take long to parse. Another attempt goes on from here."
+            text = "Parsing the subject's versions has timed out. Try again to continue."
             raise RegistryRefusal(Code.TIMEOUT, text)
         known = _spellings(state, each.schema)
         # Digests come in threes: canonical, normalized, keys sorted. `is_normalized` selects the

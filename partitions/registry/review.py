@@ -78,5 +78,5 @@ def _of_schemas(state: RegistryState) -> Iterator[RegistryFinding]:
             try:
                 checks.parse_stored(state, schema)
             except RegistryRefusal as error:
-                text = f"id {schema.id} is only served as text. {error}"
+                text = f"id {schema.id} can be fetched, but not parsed. {error}"
                 yield RegistryFinding("limited", None, min(schema.uses)[0], text)

@@ -136,7 +136,7 @@ class RegistryWriter:
         self, decide: Callable[[RegistryState], RegistryChange[T]], deadline_s: float
     ) -> RegistryChange[T]:
         reader = self._reader
-        why = "earlier changes have taken all the time."
+        why = "the request has timed out waiting for earlier changes."
         while self._network.now_s() < deadline_s:
             try:
                 await reader.catch_up()
@@ -223,7 +223,7 @@ class RegistryWriter:
         The response to EndTxn can be lost, so it does not decide. Once the reader has passed
         `offset`, it has either applied the batch or skipped it as aborted.
         """
-        reader, why = self._reader, "the transaction does not end."
+        reader, why = self._reader, "the transaction has not completed in time."
         deadline_s = max(deadline_s, self._network.now_s() + _TURN_S)
         is_decided = False
         while reader.position <= offset:

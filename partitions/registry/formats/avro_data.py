@@ -108,7 +108,7 @@ class AvroDataDecoder:
         `name`."""
         self._values_left -= len(name) // 64 if name else 1
         if self._values_left < 0:
-            raise InvalidData("It stands for more values than the limit for its size.")
+            raise InvalidData("It expands to more values than the limit for its size.")
         return name
 
     def _items(self) -> Any:
@@ -120,7 +120,9 @@ class AvroDataDecoder:
     def _index(self, count: int) -> int:
         index = self._long()
         if not 0 <= index < count:
-            raise InvalidData(f"It chooses number {index} of {count} branches or symbols.")
+            raise InvalidData(
+                f"It has the index {index} in a union or enum of only {count} entries."
+            )
         return index
 
     def _string(self) -> str:

@@ -92,7 +92,7 @@ class AvroSchemaReader:
             return self._union(document, namespace, where)
         kind = document.get("type") if isinstance(document, dict) else None
         if not isinstance(kind, str):
-            raise InvalidSchema(f"{where} has no type's name in {brief(compact(document), 80)}.")
+            raise InvalidSchema(f"{where} lacks a type name in {brief(compact(document), 80)}.")
         if kind in PRIMITIVES:
             return Type(kind, document)
         if kind in _INNER:

@@ -385,5 +385,5 @@ def matches(pattern: str, name: str) -> bool:
     except TimeoutError:
         raise OverLimit(f"The pattern {brief(pattern)} is too slow to be checked.") from None
     except (regex.error, RecursionError):
-        raise InvalidSchema(f"The pattern {brief(pattern)} is no regular expression.") from None
+        raise InvalidSchema(f"The pattern {brief(pattern)} is not a regular expression.") from None
     return found is not None

@@ -81,7 +81,7 @@ def registry_of(target: Target) -> RegistryAccess:
     own, kafka = dict(target.registry.settings), dict(target.client_settings)
     source = own.get(SOURCE, "").upper()
     if source not in ("", "URL", "USER_INFO", "SASL_INHERIT"):
-        raise _usage(f"client setting {SOURCE}: it is USER_INFO, URL or SASL_INHERIT")
+        raise _usage(f"client setting {SOURCE}: must be USER_INFO, URL or SASL_INHERIT")
 
     def kafka_authenticator() -> Authenticator | None:
         from partitions.tools.client_settings.security import parse
@@ -116,11 +116,13 @@ def _basic(user_info: str) -> str:
 def _authorization(own: Mapping[str, str], servers: tuple[RegistryServer, ...]) -> str | None:
     if token := own.get(TOKEN):
         if not re.fullmatch("[!-~]+", token):
-            raise _usage(f"client setting {TOKEN}: a token has only visible characters of ASCII")
+            raise _usage(f"client setting {TOKEN}: must have only visible ASCII characters")
         return f"Bearer {token}"
     user_info = next((each.user_info for each in servers if each.user_info), own.get(USER_INFO))
     if user_info and ":" not in user_info:
-        raise _usage(f"the registry's credentials, in its URL or in {USER_INFO}, are NAME:PASSWORD")
+        raise _usage(
+            f"the registry's credentials, in its URL or in {USER_INFO}, must be NAME:PASSWORD"
+        )
     return _basic(user_info) if user_info else None
 
 

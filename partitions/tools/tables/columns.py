@@ -193,7 +193,7 @@ class Column:
         is_framed = 2 * counts["framed"] > self.sampled
         if isinstance(self._no_registry, Invalid | Unreachable) and is_framed:
             raise self._no_registry.adding(
-                ". The values name schemas; their format `bytes` needs none"
+                ". The values carry schema ids; the value format `bytes` needs no registry"
             )
         return 2 * (counts["framed"] + counts["objects"]) >= self.sampled
 

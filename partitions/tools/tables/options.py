@@ -50,7 +50,7 @@ class TableOptions:
         for bound in (self.start_offset, self.end_offset):
             numbers += [*bound, *bound.values()] if isinstance(bound, Mapping) else [bound or 0]
         if not all(hasattr(each, "__index__") and each >= 0 for each in numbers):
-            raise Invalid("partitions, offsets and the sample are whole numbers from 0 on")
+            raise Invalid("partitions, offsets and the sample must be non-negative integers")
 
 
 class UnreadableRecord(Failed):
@@ -59,7 +59,7 @@ class UnreadableRecord(Failed):
     def __init__(self, topic: str, partition: int, offset: int, cause: str) -> None:
         super().__init__(
             f"offset {offset} of {topic} partition {partition}: {cause.rstrip('.')}",
-            'with --errors keep, or errors="keep", it is a row with _error',
+            'with --errors keep, or errors="keep", it becomes a row with _error',
         )
         self.topic, self.partition, self.offset = topic, partition, offset
 

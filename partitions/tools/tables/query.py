@@ -130,12 +130,14 @@ class _Query:
             self._lacks_errors = self._options.errors != "keep" and doubts.names_errors(usage)
             topics = self._topics(usage)
             if unused := self._schemas.keys() - topics:
-                raise Invalid(f"--schema names {min(unused)}, which is no topic of the query")
+                raise Invalid(f"--schema names {min(unused)}, but the query has no such topic")
             while True:  # Each of the two causes occurs at most once.
                 try:
                     return self._attempt(text, usage, topics, write)
                 except _NeedsAllRecords:
-                    note("quorate: the sample is too small for this query: now as with --sample 0")
+                    note(
+                        "quorate: the sample is too small for this query: retrying with --sample 0"
+                    )
                     self._options = replace(self._options, sample=0)
                 except _NeedsAllColumns:
                     usage = replace(usage, selection=None)
@@ -232,7 +234,7 @@ class _Query:
     def _on_poll(self, count: int) -> None:
         self.fetched += count
         if self.stopped.is_set():
-            raise Failed("the query has ended")
+            raise Failed("the query was cancelled")
 
     def _failure(self, error: Exception) -> Failed:
         for table in self._tables:

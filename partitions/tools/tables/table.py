@@ -319,7 +319,9 @@ def _given_type(schema: Any) -> pa.DataType:
     try:
         kind = pa.struct(list(pa.schema(schema)))
     except (TypeError, ValueError) as error:
-        raise Invalid(f"the schema is not Arrow's, nor its types by name: {error}") from None
+        raise Invalid(
+            f"schema must be an Arrow schema, or a dict of Arrow types: {error}"
+        ) from None
     return with_leaves(kind, _own_text_type)
 
 

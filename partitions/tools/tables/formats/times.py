@@ -97,7 +97,7 @@ def require_microseconds(number: object, location: str) -> None:
     0."""
     if number and not (isinstance(number, int) and abs(number) in _SURELY_MICROSECONDS):
         raise InvalidData(
-            f"{location} is {number!s:.40}, and SQL's `timestamp` does not say what that counts. "
+            f"{location} is {number!s:.40}, and SQL's `timestamp` does not give it a unit. "
             "In --schema, give it timestamp_s, timestamp_ms or timestamp_ns, or convert it in the "
             "query with to_timestamp() or make_timestamp()."
         )

@@ -138,7 +138,7 @@ def test_referenced_types_stay_names_until_they_are_resolved() -> None:
         (fixed(-1), "invalid size"),
         ({"type": "record", "name": "R"}, 'lacks "fields"'),
         ({"type": "array"}, 'lacks "items"'),
-        (7, "no type's name"),
+        (7, "lacks a type name"),
     ],
 )
 def test_invalid_schemas_are_refused_with_the_cause(schema: object, cause: str) -> None:

@@ -259,7 +259,7 @@ def test_a_file_is_written_again(topics, tmp_path):
 
 def test_mistakes_and_damage_do_not_read_everything_again(topics):
     topics.put([{"city": "Oslo"}, b'{"city": "Os', {"city": "Oslo"}])
-    assert "now as with" not in topics.refusal("select sum(city) from t", "--sample=2")
+    assert "retrying with" not in topics.refusal("select sum(city) from t", "--sample=2")
     told = topics.refusal("select count(*) from t", "--sample=2")
     assert "offset 1" in told and "--sample" not in told
     assert '"city"' in topics.refusal("select citty from t")
