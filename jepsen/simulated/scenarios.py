@@ -1,4 +1,5 @@
-"""Scenarios: schedules of faults for a certain purpose, with background tasks."""
+"""Defines the scenarios of `quorate jepsen simulate`: named schedules of faults, each with a
+purpose and perhaps a background task."""
 
 from __future__ import annotations
 
@@ -27,37 +28,45 @@ ENDS: Final = ("power:one", "kill:one")
 DEPOSED: Final = (*ENDS, "partition:one", "pause:one", "restart")
 """Faults that make a broker lose its leaderships."""
 INVOLVED: Final = ("leader", "coordinator", "transactions")
-"""Brokers that a transaction needs: leaders of partitions, coordinators of groups and of itself."""
+"""These roles name the brokers that a transaction needs: a partition's leader, the group
+coordinator and the transaction coordinator."""
 SUPERSEDED: Final = (*DEPOSED, "partition:unheard", "partition:link")
-"""The same, and some after which a former leader may not know that it was replaced."""
+"""These faults depose a leader, including some after which it may not know that it was replaced."""
 SHARING: Final = ("leader", "coordinator", "shares")
-"""Brokers that a share group needs: leaders of partitions, coordinators of groups and of states."""
+"""These roles name the brokers that a share group needs: a partition's leader, the group
+coordinator and the share coordinator."""
 STORM: Final = (*ENDS, "partition:one", "partition:unheard", "partition:link", "pause:one")
 
 
 class Scenario(NamedTuple):
-    """A schedule, a background task, and the default workloads."""
+    """A kind of simulated run: how its faults are drawn, what runs beside them, and how the cluster
+    is set up."""
 
     steps: Callable[[Random], Iterable[ScheduledFault]]
     background_task: BackgroundTask | None = None
     workloads: Sequence[str] = ("queue",)
-    """The default workloads."""
+    """The scenario runs these workloads unless the user chooses others."""
     calm_s: float = 0.0
-    """Time after the last fault before the clients stop."""
+    """The clients keep working for this long after the last fault."""
     compacted: bool = False
-    """Is the topic compacted? Only with the workload `share`, whose records have keys then."""
+    """If True, the topic is compacted. That applies only to the workload `share`, whose records
+    then get keys."""
     settings: Mapping[str, str] = MappingProxyType({})
-    """Settings of the brokers."""
+    """The scenario adds these settings to every broker."""
     cold: bool = False
-    """Do odd seeds have `disk-cold` on all brokers, as long as there are other faults?"""
+    """If True, odd seeds also evict the page cache of all brokers (`disk-cold`) for as long as the
+    other faults run."""
     brokers: int = 3
-    """The first three found the metadata quorum."""
+    """The cluster has this many brokers. The first three are the initial voters of the metadata
+    quorum."""
     light: bool = False
-    """Are the clients few and slow, to leave the processor's time to the background task?"""
+    """If True, the clients are few and slow, which leaves the processor's time to the background
+    task."""
     prepare: Callable[[SimulatedContext], Awaitable[None]] | None = None
-    """Runs before the topic is created."""
+    """This runs after the brokers have started, and before the workload's topic is created."""
     script: Callable[[SimulatedContext], Awaitable[None]] | None = None
-    """Builds a rare situation step by step, after the scheduled faults and while clients work."""
+    """This builds a rare situation step by step, after the scheduled faults and while the clients
+    work."""
 
 
 def _to_each(faults: Sequence[str], random: Random) -> list[str]:
@@ -97,7 +106,8 @@ def _rot(random: Random) -> Iterator[ScheduledFault]:
 
 
 def _tiered(random: Random) -> Iterator[ScheduledFault]:
-    """Leaders are deposed while the store fails. The run is short, and has all of it at once."""
+    """Depose leaders while the object store fails. The run is short, so all these faults
+    overlap."""
     for at_s in (0.3, 1.2):
         yield ScheduledFault(at_s + random.uniform(0, 0.3), "bucket", random.uniform(0.4, 0.9))
     for at_s in (0.5, 1.1):
@@ -109,7 +119,8 @@ def _tiered(random: Random) -> Iterator[ScheduledFault]:
 
 
 def _operator(random: Random) -> Iterator[ScheduledFault]:
-    """A few of the usual faults, and in most runs one mistake."""
+    """Yield a few ordinary faults, and in most runs one of an operator's mistakes with a data
+    directory."""
     for at_s in (0.2, 1.0, 1.8):
         fault = random.choice((*SUPERSEDED, "disk-slow:one"))
         whom = random.choice(("leader", "controller", str(random.randint(1, operator.BROKERS))))

@@ -13,21 +13,23 @@ from jepsen.faults.schedule import Span, fault_sets
 
 TIME_LIMIT_S: Final = 10.0
 PACE: Final = 0.4
-"""Speed compared with live runs: simulated brokers detect failures sooner."""
+"""Times of live runs are multiplied by this, because simulated brokers detect failures sooner."""
 CALM_S: Final = (0.5, 2.0)
 
 
 class ScheduledFault(NamedTuple):
-    """A scheduled fault."""
+    """One fault of a simulated run, which begins at `at_s` and lasts for `lasts_s` virtual
+    seconds."""
 
     at_s: float
     fault: str
-    """Its name, and the first node that it affects: `kill:one controller`."""
+    """This is the fault's name, optionally followed by the first broker to hit, by number or role:
+    `kill:one controller`."""
     lasts_s: float
 
 
 def rotating(names: Sequence[str], random: Random) -> Iterator[ScheduledFault]:
-    """Random subsets of the faults, as in live runs."""
+    """Yield random subsets of the named faults, one subset after another, as live runs do."""
     now_s = 0.0
     for fault_set in fault_sets(names, random):
         now_s += fault_set.after_s * PACE
@@ -41,7 +43,8 @@ def rotating(names: Sequence[str], random: Random) -> Iterator[ScheduledFault]:
 def in_turn(
     faults: Iterable[str], random: Random, lasts_s: Span, calm_s: Span = CALM_S
 ) -> Iterator[ScheduledFault]:
-    """Each fault starts after the end of the previous one."""
+    """Schedule the faults one after another, each after a random calm time that follows the
+    previous one's end."""
     now_s = 0.0
     for fault in faults:
         now_s += random.uniform(*calm_s)
@@ -51,7 +54,8 @@ def in_turn(
 
 
 def overlapping(faults: Iterable[str], random: Random) -> Iterator[ScheduledFault]:
-    """Each fault starts soon after the start of the previous one."""
+    """Schedule each fault within a second of the previous one's start, so that they often
+    overlap."""
     now_s = 0.0
     for fault in faults:
         now_s += random.uniform(0, 1)

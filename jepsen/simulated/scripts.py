@@ -23,11 +23,12 @@ TOPIC: Final = "scripted"
 VALUE: Final = b"the record of the script"
 LOOK_US: Final = 10_000
 INSTANT_US: Final = 100
-"""Shorter than a round trip between brokers."""
+"""Polling at this interval catches a state before the next round trip between brokers can change
+it."""
 
 
 class _Partition:
-    """The partition of a script."""
+    """The single partition on which a script works, with helpers to move, write and check it."""
 
     def __init__(self, cluster: SimCluster) -> None:
         self._cluster = cluster
@@ -35,7 +36,7 @@ class _Partition:
 
     @classmethod
     async def on(cls, cluster: SimCluster, *nodes: int) -> _Partition:
-        """Create it, with replicas on these brokers."""
+        """Create the script's topic, with its one partition replicated on these brokers."""
         made = cls(cluster)
         await cluster.all_alive()
         await made.client.create_topic(TOPIC, 1, len(nodes))
@@ -45,7 +46,8 @@ class _Partition:
 
     @property
     def replicas(self) -> dict[int, PartitionReplica]:
-        """By node, also on a restarted broker whose image lacks the topic yet."""
+        """Return the partition's replicas by node, even on a restarted broker whose metadata lacks
+        the topic yet."""
         return {
             broker.node: replica
             for broker in self._cluster.running()
@@ -57,7 +59,8 @@ class _Partition:
         return sorted(self.replicas, key=lambda node: not self.replicas[node].is_leader)
 
     async def move(self, *nodes: int) -> None:
-        """Reassign it, and wait until the first of these brokers knows that the move is over."""
+        """Reassign the partition to these brokers, and wait until the first of them knows that the
+        move is complete."""
 
         def is_over() -> bool:
             topic = self._cluster.brokers[nodes[0]].broker.metadata.image.topic(TOPIC)
@@ -86,7 +89,7 @@ class _Partition:
         await self.client.produce(TOPIC, 0, bytes(batch))
 
     async def check_record(self) -> None:
-        """The record that `write` has written must be served."""
+        """Raise Violation unless the partition still serves the record that `write` has written."""
         try:
             fetched = await self.client.fetch(TOPIC, 0, 0)
         except ClientError as error:
@@ -106,8 +109,12 @@ async def _until(
 
 
 async def brief_leader(context: SimulatedContext) -> None:
-    """Two replicas have a record, and restart. Their new leader dies as soon as the other hears of
-    it. Then the third, which lacks the record, asks for votes first."""
+    """Test that a replica which lacks a committed record cannot win an election after a very short
+    leadership.
+
+    Two replicas have the record, and restart. Their new leader dies as soon as the other hears of
+    it. Then the third, which lacks the record, asks for votes first.
+    """
     cluster, brokers = context.cluster, context.cluster.brokers
     partition = await _Partition.on(cluster, 1, 2, 3)
     *having, lacking = partition.leader_first()
@@ -134,7 +141,8 @@ async def brief_leader(context: SimulatedContext) -> None:
 
 
 async def lone_voter(context: SimulatedContext) -> None:
-    """One of two voters loses the other, but reaches a learner. It must commit nothing."""
+    """Test that a leader commits nothing when it reaches a learner, but not the only other
+    voter."""
     cluster = context.cluster
     partition = await _Partition.on(cluster, 4, 5)
     await partition.add_learner(4, 5, 1)
@@ -149,7 +157,7 @@ async def lone_voter(context: SimulatedContext) -> None:
 
 
 async def hung_leader(context: SimulatedContext) -> None:
-    """The disk of the leader of two voters hangs. It must commit nothing meanwhile."""
+    """Test that the leader of two voters commits nothing while its own disk hangs."""
     cluster = context.cluster
     partition = await _Partition.on(cluster, 4, 5)
     await partition.write()
@@ -166,8 +174,11 @@ async def hung_leader(context: SimulatedContext) -> None:
 
 
 async def empty_voter(context: SimulatedContext) -> None:
-    """Broker 4 misses a move and a record. It then only reaches broker 5, which it takes for a
-    voter, but whose replica was deleted and is new."""
+    """Test that a stale replica cannot be elected by the vote of a new, empty one.
+
+    Broker 4 misses a move and a record. It then only reaches broker 5, which it takes for a voter,
+    but whose replica was deleted and is new.
+    """
     cluster = context.cluster
     partition = await _Partition.on(cluster, 1, 4, 5)
     cluster.cut_off(4)
@@ -190,8 +201,8 @@ async def empty_voter(context: SimulatedContext) -> None:
 
 
 async def moved_back(context: SimulatedContext) -> None:
-    """The only replica leaves a broker and returns. After a crash, that broker reads again that the
-    replica has left."""
+    """Test that a replica which has left a broker and returned keeps its records when the broker
+    crashes, and replays the metadata about its leaving."""
     cluster, broker = context.cluster, context.cluster.brokers[1]
     partition = await _Partition.on(cluster, 1)
     await partition.move(2)
@@ -207,7 +218,8 @@ async def moved_back(context: SimulatedContext) -> None:
 
 
 async def preferred_learner(context: SimulatedContext) -> None:
-    """The check for preferred leaders runs at each moment of a move to a preferred replica."""
+    """Run the preferred leader election every millisecond while the preferred replica is being
+    added, to test that it copes with a learner."""
     cluster = context.cluster
     partition = await _Partition.on(cluster, 1)
     await partition.add_learner(2, 1)
@@ -218,7 +230,7 @@ async def preferred_learner(context: SimulatedContext) -> None:
 
 
 async def rotten_leader(context: SimulatedContext) -> None:
-    """A record rots on its leader's disk. Another replica must serve it."""
+    """Test that another replica serves a record that was corrupted on the leader's disk."""
     cluster = context.cluster
     partition = await _Partition.on(cluster, 1, 2, 3)
     await partition.write()
@@ -235,7 +247,8 @@ async def rotten_leader(context: SimulatedContext) -> None:
 
 
 async def no_space(context: SimulatedContext) -> None:
-    """A disk is full from one moment to the next, while its broker gets a new replica."""
+    """Test that a broker recovers after its disk was suddenly full while it had to create a new
+    replica."""
     cluster, disk = context.cluster, context.cluster.brokers[3].disk
     await cluster.all_alive()
     disk.capacity_bytes = disk.root.used_bytes()
@@ -247,7 +260,8 @@ async def no_space(context: SimulatedContext) -> None:
 
 
 async def zombie_producer(context: SimulatedContext) -> None:
-    """A producer goes on after its successor has started. Only the successor may commit."""
+    """Test that a transactional producer is fenced once its successor has started, and that the
+    successor can commit."""
     cluster = context.cluster
     partition = await _Partition.on(cluster, 1, 2, 3)
     old, new = (cluster.transactional_producer(TOPIC, version=1) for _ in range(2))
@@ -277,7 +291,8 @@ async def _commit(cluster: SimCluster, producer: TransactionalProducer) -> None:
 
 
 async def orphaned_upload(context: SimulatedContext) -> None:
-    """All brokers die between an upload and the entry that names it, three times."""
+    """Kill all brokers between a segment's upload and the log entry that records it, three times,
+    to leave orphaned objects."""
     cluster, objects = context.cluster, context.cluster.world.bucket.objects
     known: set[str] = set()
     for _ in range(3):

@@ -1,4 +1,5 @@
-"""Starts that go wrong: they are interrupted, miss a disk, or have to bring back replicas.
+"""Faults that disturb a broker's start: it is interrupted, lacks a disk, or has to bring back
+offline replicas.
 
 None of these may cost a record or a replica.
 """
@@ -16,14 +17,16 @@ from raftlog.testing.disk import PowerCut
 from raftlog.testing.disk_nodes import Inode, SimDirectory
 
 CALLS_MAX: Final = 300
-"""A start seldom makes more calls that change the disk."""
+"""A start is interrupted within this many calls that change the disk, because it seldom makes
+more."""
 STARTS_MAX: Final = 5
 LOOK_US: Final = 300
-"""This is about as long as a sync takes."""
+"""A fault polls for offline replicas at this interval, which is about as long as a sync takes."""
 
 
 def any_call(random: Random, most: int) -> int:
-    """The number of a call, for work of unknown length: each order of magnitude is as likely."""
+    """Draw the number of the call at which to interrupt work of unknown length, from 1 to `most`.
+    Each order of magnitude is equally likely."""
     return round(float(most ** random.random()))
 
 

@@ -1,4 +1,5 @@
-"""The brokers' store while the voters change: the workload `register`, on its members."""
+"""Checks that the brokers' embedded key-value store stays linearizable while the voters change,
+with the workload `register`."""
 
 from __future__ import annotations
 
@@ -24,11 +25,11 @@ CLIENTS: Final = 3
 TIMEOUT_US: Final = 1_000_000
 PAUSE_US: Final = 100_000
 PATIENCE_US: Final = 30_000_000
-"""For the store to follow the voters, after the last fault."""
+"""After the last fault, the store has this long to adopt the voters of the metadata quorum."""
 
 
 async def follow_voters(context: SimulatedContext, random: Random) -> None:
-    """A background task: change the voters, and use the store meanwhile."""
+    """Keep changing the voters of the metadata quorum, and use the key-value store meanwhile."""
     changing = context.cluster.spawn(change_voters(context, Random(random.random())))
     await use_store(context.cluster, random, lambda: changing.done)
 
@@ -70,7 +71,8 @@ def follows(cluster: SimCluster) -> bool:
 
 
 class _Clients:
-    """Every operation is a process of its own, on any broker that serves the store."""
+    """The clients of the key-value store. Each operation is its own Jepsen process, and goes to a
+    random broker that serves the store."""
 
     def __init__(self, cluster: SimCluster, random: Random) -> None:
         self.workload = RegisterWorkload()

@@ -19,7 +19,8 @@ from jepsen.simulated.runner import RunOutcome, simulate
 from raftlog import launcher
 
 RUNS_MAX: Final = 50
-"""The number of runs per process, because each one leaves fragmented memory behind."""
+"""A worker process is replaced after this many runs, because each one leaves fragmented memory
+behind."""
 
 
 def sweep(plans: Sequence[SimulationPlan], processes: int) -> Iterator[RunOutcome]:
@@ -40,9 +41,10 @@ def sweep(plans: Sequence[SimulationPlan], processes: int) -> Iterator[RunOutcom
 def sweep_for(
     plans: Iterator[SimulationPlan], processes: int, seconds: float
 ) -> Iterator[RunOutcome]:
-    """The same for endless plans. After `seconds` no run begins, except the first one.
+    """Simulate plans from an endless iterator, and yield the results in any order. After `seconds`
+    no run begins, except the first one.
 
-    With one process they run in this one, where a profiler or coverage.py sees them.
+    With `processes` 1 they run in the calling process, where a profiler or coverage.py sees them.
     """
     due_s, first = time.monotonic() + seconds, next(plans)
     in_time = chain([first], takewhile(lambda _: time.monotonic() < due_s, plans))

@@ -33,12 +33,13 @@ COORDINATED: Final = {
     "transactions": (TRANSACTION_STATE, int(SETTINGS["transaction.state.log.num.partitions"])),
     "shares": (SHARE_GROUP_STATE, int(SETTINGS["share.coordinator.state.topic.num.partitions"])),
 }
-"""The topic, and its partitions, whose leaders are coordinators of groups, of transactions, or of
-the state of share groups."""
+"""For each kind of coordinator that a fault can aim at, this has the internal topic whose leaders
+play that role, and its number of partitions."""
 
 
 class SimLinks(Links):
-    """The links of a cluster. Clients may be added later."""
+    """Applies network faults to the links of a simulated cluster. Clients' addresses may be added
+    later."""
 
     def __init__(self, cluster: SimCluster) -> None:
         super().__init__()
@@ -72,7 +73,7 @@ class SimLinks(Links):
 
 
 class SimClocks:
-    """See `Clocks`."""
+    """Skews the wall clocks of simulated brokers, as `Clocks` does in live runs."""
 
     def __init__(self, cluster: SimCluster) -> None:
         self._brokers = cluster.brokers
@@ -98,7 +99,8 @@ class SimSystem:
         self.links = SimLinks(cluster)
         self.clocks = SimClocks(cluster)
         self.compacted = False
-        """See `ShareClient`."""
+        """If True, the share group's topic is compacted, so `ShareClient` gives its records
+        keys."""
         self.share_partitions = PARTITION_OF_KEY
         self._padding_bytes_max = padding_bytes_max
         self._queues: dict[int, QueueClient] = {}
@@ -137,10 +139,12 @@ class SimSystem:
 
 
 class FaultedBrokers:
-    """The brokers as seen by one fault. `heal` ends its effects."""
+    """The simulated brokers as one fault sees them, in the role of a live run's `System`. `heal`
+    restarts those that it has stopped."""
 
     def __init__(self, system: SimSystem, whom: str, random: Random, until_us: int) -> None:
-        """The selected node is the first of `nodes`: see `select_node`."""
+        """Put the broker that `whom` selects (see `select_node`) first in `nodes`, and the others
+        in random order."""
         cluster = self.cluster = system.cluster
         self.links = system.links
         self.clocks = system.clocks
@@ -148,7 +152,7 @@ class FaultedBrokers:
         nodes = random.sample(list(cluster.brokers), len(cluster.brokers))
         self.nodes = sorted(nodes, key=lambda node: node != self._first)
         self.until_us = until_us
-        """The end of the fault."""
+        """The fault ends at this virtual time."""
         self._down: list[SimBroker] = []
         self._work: list[Promise[None]] = []
 

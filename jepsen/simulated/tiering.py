@@ -1,7 +1,8 @@
-"""Runs with tiered storage: tiny segments that leave the disks at once, and a store that fails.
+"""Adds tiered storage to a simulated run: tiny segments that leave the disks at once, and an object
+store that fails.
 
 Beside the workload, consumers replay partitions from their start, records are deleted, replicas
-move, and another topic comes and goes. `partitions.testing.tiering` has the checks.
+move, and another topic is created and deleted. `partitions.testing.tiering` has the checks.
 """
 
 from __future__ import annotations
@@ -42,31 +43,36 @@ CONFIGS: Final = {
 }
 CLIENTS, RATE = 3, 36.0
 PADDING_BYTES_MAX: Final = 1200
-"""Few operations make a seed cheap; with large records they still fill many segments."""
+"""Records are padded by up to this much, so that few operations, which make a seed cheap, still
+fill many segments."""
 PASSING: Final = "passing"
 """The topic that is deleted during the faults."""
 LATE_US_MAX: Final = 2 * US
-"""Below the time for which the controller watches the folder of a deleted topic."""
+"""A failed request takes effect at most this late, which is less than the time for which the
+controller watches a deleted topic's folder."""
 SLOW_US_MAX: Final = 400_000
 PAGE_OBJECTS: Final = (5, 20, 1000)
 FAILED: Final = ObjectStoreUnavailable("the simulated store has failed")
 DENIED: Final = ObjectStoreDenied("the simulated store denies this kind of request")
 OPERATIONS: Final = ("put", "get", "list", "delete")
 FOREIGN: Final = ("", "/.keep", "/0.log", "/manifest-old", "/copy/manifest", "/notes.txt")
-"""After a partition's folder. The first is how a folder marker is listed."""
+"""Other programs leave keys with these suffixes after a partition's folder. The empty one is how a
+folder marker is listed."""
 REPLAY_POLLS_MAX: Final = 3
 FIRST_REPLAY: Final = 100
 """The number of the first client that replays."""
 
 
 class Weather:
-    """Decides the fate of each request to the store, by the faults in force."""
+    """Decides the latency and the outcome of each request to the object store, according to the
+    active faults."""
 
     def __init__(self, cluster: SimCluster, watch: BucketWatch) -> None:
         self.in_force: list[BucketFault] = []
         self.last_effect_us = 0
         self.reads: dict[tuple[int, int], RemoteCounters] = {}
-        """The counters of each process, by node and start."""
+        """These are the counters of remote reads of each broker process, by node and number of its
+        start."""
         self._cluster = cluster
         self._watch = watch
         self.bucket = cluster.world.bucket
@@ -112,7 +118,8 @@ class BucketFault(Fault):
         return self._way
 
     def meet(self, operation: str, key: str, usual: Fate) -> Fate:
-        """The fate of a request under this fault."""
+        """Return the latency and outcome of a request under this fault. `usual` is what it would
+        get without the fault."""
         random, way = self.random, self._way
         if way == "vanished" or (way == "denied" and operation != self._denied):
             return usual
@@ -137,7 +144,7 @@ class BucketFault(Fault):
             self._met["foreign key"] += 1
 
     def loses(self) -> bool:
-        """Does an object that is being written vanish?"""
+        """Decide whether an object that is being uploaded vanishes."""
         if self._way != "vanished" or self.random.random() < 0.5:
             return False
         self._met["put"] += 1
@@ -150,7 +157,8 @@ class BucketFault(Fault):
 
 
 class Tiers:
-    """The part of a run that concerns tiering. It is made when the topic exists."""
+    """The extra activities and checks of a run with tiered storage. Create it once the workload's
+    topic exists."""
 
     def __init__(self, context: SimulatedContext, random: Random) -> None:
         cluster = self._cluster = context.cluster
@@ -163,7 +171,8 @@ class Tiers:
         self._has_offsets = isinstance(workload, QueueWorkload) and not isinstance(
             workload, CopyWorkload
         )
-        """The workload's checker understands replays and trims."""
+        """If True, the workload's checker understands replays and deleted records, so the run
+        includes them."""
 
     async def use(self) -> None:
         """Do all that users do beside the workload, until the heal."""
@@ -203,7 +212,8 @@ class Tiers:
             context.record(OK, process, trim)
 
     async def _move(self) -> None:
-        """A replica that comes back gets only the local part."""
+        """Shrink a partition's set of replicas and grow it again. A new replica copies only what is
+        still on the leader's disk."""
         client, nodes = self._cluster.client(), self._context.usable
         key = self._random.randrange(PARTITIONS)
         for count in (max(self._random.randint(1, 2), self._context.replicas_min), 3):
@@ -211,8 +221,11 @@ class Tiers:
                 await try_move(self._context, client, TOPIC, key, self._random.sample(nodes, count))
 
     async def _pass_by(self) -> None:
-        """Delete a topic while its segments are on their way. With one replica, its leader goes on
-        beyond a cut."""
+        """Create a tiered topic, and delete it while its segments are being uploaded.
+
+        With a single replica, its leader goes on uploading even while it is cut off from the
+        controller.
+        """
         client, random = self._cluster.client(), self._random
         with suppress(ClientError):  # the proof of the store fails with the store
             await client.create_topic(
@@ -226,7 +239,8 @@ class Tiers:
         await client.delete_topic(PASSING)
 
     async def check_objects(self) -> None:
-        """After the heal: check the store, once all late requests have taken effect."""
+        """Wait until all late requests have taken effect, and check the object store. Call this
+        after the faults."""
         cluster = self._cluster
         await cluster.sleep(max(0, self._weather.last_effect_us - cluster.reactor.now_us()))
         await check_objects(cluster, TOPIC, PARTITIONS)

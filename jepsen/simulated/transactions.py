@@ -22,9 +22,11 @@ TIMEOUT_MS: Final = 3_000
 LIMIT_US: Final = 5_000_000
 """A client whose transaction takes longer is replaced. It continues nevertheless."""
 RECORDS_MAX: Final = 30
-"""Records per batch: with the longest padding, they are smaller than `max.message.bytes`."""
+"""A batch has at most this many records, so that it is smaller than `max.message.bytes` even with
+the longest padding."""
 KILLED_AT, PAUSED_AT, ABORTED_AT = 0.003, 0.006, 0.05
-"""The probabilities of these ends of a transaction, cumulated."""
+"""These are the cumulative probabilities that a transaction's client is killed, is paused, or
+aborts on purpose."""
 IMPATIENT: Final = 0.03
 """The probability that a client is replaced while its transaction ends: it may still commit."""
 IMPATIENT_US_MAX: Final = 5_000
@@ -44,10 +46,11 @@ EXCLUDED: Final = frozenset(
         ErrorCode.REBALANCE_IN_PROGRESS,
     ]
 )
-"""Errors of a producer whose transaction was aborted, or whose group has assigned its keys anew."""
+"""A producer gets these errors when it was fenced, or when its consumer group has rebalanced. They
+are no anomaly."""
 TIMED_OUT: Final = ErrorCode.INVALID_TXN_STATE
-"""Expected as well if the transaction ends while a partition asks about it, or, as in Kafka, for a
-commit that arrives just after a time-out or the client's successor has aborted it."""
+"""This error is expected too if the transaction ends while a partition verifies it, or, as in
+Kafka, if a commit arrives just after a timeout or the client's successor has aborted it."""
 
 
 class _Offsets(NamedTuple):
@@ -58,7 +61,8 @@ class _Offsets(NamedTuple):
 
 
 class SimTransactionClient(MemberClient):
-    """See `AsyncClient`. `send`, `copy` and `txn` are transactions, and polls see committed ones.
+    """A simulated client whose operations `send`, `copy` and `txn` are transactions, and whose
+    polls see only committed records.
 
     Some clients are killed before the end of a transaction, and some paused, possibly until another
     one has taken their place. Some transactions are aborted on purpose, and some clients do not
@@ -68,21 +72,25 @@ class SimTransactionClient(MemberClient):
     _producer: TransactionalProducer
 
     def __init__(self, group: WorkloadGroup, *how: Any) -> None:
-        """`how`: the arguments of `QueueClient`."""
+        """Create a transactional client for this consumer group. `how` holds the arguments of
+        `QueueClient`."""
         super().__init__(group, *how)
         self._idempotent, self._producer.patience_us = True, SEND_US
         self._reader.read_committed = True
         self._patience = Random(f"patience/{self._cluster.seed}/{self._producer.address}")
         self._stale = True
-        """The producer needs a new epoch."""
+        """If True, the producer gets a new epoch before its next transaction."""
         self._replaced = False
         self._offsets: _Offsets | None = None
-        """Those to commit with the transaction."""
+        """These consumer offsets will be committed with the current transaction, if there are
+        any."""
         self._before: dict[int, int] = {}
-        """The position of the consumer before the transaction."""
+        """These are the consumer's positions before the transaction, to which an abort rewinds
+        it."""
 
     def _new_producer(self, number: int) -> TransactionalProducer:
-        """Half of the clients have the transactional id of their predecessor."""
+        """Create a producer. One with an odd `number` has the transactional id of its predecessor,
+        and so fences it."""
         cluster = self._cluster
         self._fate = Random(f"transactions/{cluster.seed}/{cluster.new_address()}")
         version = self._fate.choice((1, 2))
@@ -162,7 +170,8 @@ class SimTransactionClient(MemberClient):
         self._offsets = _Offsets(who, {PARTITION_OF_KEY[key]: end for key, end in ends.items()})
 
     async def _committed(self, member: WorkloadMember, keys: list[int]) -> dict[int, int]:
-        """Wait until the transactions of former owners are decided."""
+        """Fetch the group's committed offsets, waiting until the transactions of the partitions'
+        former owners are decided."""
         for _ in range(STABLE_TIMES_MAX):
             try:
                 return await member.fetch(keys, stable=True)
@@ -175,7 +184,8 @@ class SimTransactionClient(MemberClient):
     # --- the end of a transaction
 
     async def _end(self, problem: Exception | None) -> Exception:
-        """COMMITTED, Failed if it was aborted, or Unknown."""
+        """Commit the transaction, or abort it if there is a `problem`. Return COMMITTED, a Failed
+        if it was aborted, or an Unknown."""
         try:
             if problem is None:
                 problem = await self._stumble()
@@ -206,7 +216,8 @@ class SimTransactionClient(MemberClient):
         return ON_PURPOSE if PAUSED_AT < draw < ABORTED_AT else None
 
     def _lost(self, error: ClientError) -> Unknown:
-        """The client has given up, or has to be replaced. Any other error is an anomaly."""
+        """Return Unknown for an error after which the client gives up or has to be replaced. Raise
+        any other error, which is an anomaly."""
         is_late = self._cluster.reactor.now_us() > self._began_us + 1000 * TIMEOUT_MS
         may_be_over = is_late or self._replaced
         if error.code not in EXCLUDED and not (may_be_over and error.code is TIMED_OUT):

@@ -1,4 +1,5 @@
-"""Two writers of one backup and a prune beside them, with wrong clocks, and a restore."""
+"""Tests backups in a swarm run: two writers and a prune work on one backup at once, with wrong
+clocks, and a restore follows."""
 
 from __future__ import annotations
 
@@ -23,7 +24,10 @@ from partitions.testing.copies import Violation
 
 
 class Backups(Copying):
-    """No recovery point may ever lack an object, and the last one must equal the source."""
+    """Backs up the cluster during the faults, and restores it afterwards.
+
+    No recovery point may ever lack an object, and the last one must equal the source.
+    """
 
     async def prepare(self) -> None:
         await super().prepare()

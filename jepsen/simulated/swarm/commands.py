@@ -1,4 +1,5 @@
-"""The operations behind `quorate cluster status` and the commands that move replicas."""
+"""Runs the operations behind `quorate cluster status`, dead-letter replay and the commands that
+move replicas, inside a simulation."""
 
 from __future__ import annotations
 
@@ -36,7 +37,8 @@ _FAILURES: Final = (
 async def attempt(
     command: SimCommand, work: Callable[[SimCommand], Awaitable[T]], killed_at: int | None = None
 ) -> T | None:
-    """Run a command, and kill it at this call. Returns None unless it succeeds."""
+    """Run a command, and kill it at its request number `killed_at`, if given. Return its result, or
+    None if it failed or was killed."""
     command.killed_at_call = killed_at
     try:
         return await work(command)
@@ -48,7 +50,8 @@ async def attempt(
 
 
 async def complaints(cluster: SimCluster) -> list[str]:
-    """Why the cluster's health is not `ok`."""
+    """Return the cluster's health verdict followed by its reasons, or an empty list if the health
+    is `ok`."""
     command = SimCommand(cluster)
     found = await broker_views.ask_brokers(command.client(cluster))
     await command.kill()
@@ -62,7 +65,8 @@ async def complaints(cluster: SimCluster) -> list[str]:
 async def replay(
     cluster: SimCluster, topic: str, group: str, dead_letter_topic: str, killed_at: int | None
 ) -> int | None:
-    """Send dead letters back. Returns how many stay, or None if the command does not end."""
+    """Replay a share group's dead letters. Return how many were not replayed, or None if the
+    command failed or was killed."""
 
     async def work(command: SimCommand) -> int:
         queue = ShareQueue(topic, topic, group, dead_letter_topic)
@@ -104,8 +108,11 @@ async def move(context: SimulatedContext, random: Random) -> None:
 
 
 async def re_replicate(cluster: SimCluster, topic: str, random: Random, findings: Findings) -> None:
-    """A replica of a healthy partition goes offline. `re-replicate` is killed at later and later
-    points, and repeated until it succeeds. Then the partition must be as it was."""
+    """Test that `quorate broker re-replicate` restores an offline replica of a healthy partition.
+
+    The command is killed at later and later points, and repeated until it succeeds. Then the
+    partition must be as it was.
+    """
     before = cluster.replicas(topic, 0)
     if len(before) < 3:
         return

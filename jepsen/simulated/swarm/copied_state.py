@@ -1,4 +1,5 @@
-"""What a copied cluster has besides records and offsets: users, ACLs and delay topics.
+"""Changes and compares what a backup or mirror copies besides records and offsets: users, ACLs and
+delay topics.
 
 The checks ask the brokers, and use nothing of the comparison that is under test.
 """
@@ -71,7 +72,7 @@ async def _revoke(client: Client, name: str) -> None:
 
 
 async def compare_access(source: Client, target: Client, findings: Findings) -> None:
-    """Both clusters must have the same users and ACLs."""
+    """Add a finding unless the source and the target cluster have the same users and ACLs."""
     for read in (users.export_credentials, describing.list_acls):
         old, new = {*await read(source)}, {*await read(target)}
         findings.checked["copied users and rules"] += len(old)
@@ -102,8 +103,12 @@ def delay_topics_of(cluster: SimCluster) -> dict[str, str]:
 async def compare_delay_topic(
     source: SimCluster, target: SimCluster, name: str, findings: Findings
 ) -> None:
-    """The copy must be bound to its target, and the same records must wait or be kept in it.
-    Records that a wrong clock has put a little ahead are due at different times in each."""
+    """Check that a copied delay topic is bound to its target, and has the same waiting and refused
+    records as the source.
+
+    Records that a wrong clock has put a little ahead are due at different times in each cluster, so
+    only those due after both leaders' clocks are compared.
+    """
     if not newest_image(target).topic_config(name).get(DELAY_TARGET_ID):
         findings.add("false-success", f"the copy of {name} does not deliver")
         return

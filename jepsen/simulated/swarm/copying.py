@@ -35,12 +35,14 @@ TARGET_SETTINGS: Final = {
 CLOCK_ERRORS_MS: Final = (0, 0, 86_400_000, -86_400_000)
 CALLS_MAX: Final = 400
 READ, TAKEN, GROUP = "read", "taken", "readers"
-"""A topic that the group has read a part of, and one whose name the target may have already."""
+"""The consumer group GROUP has read a part of the topic READ. The target cluster may already have a
+topic named TAKEN."""
 Work = Callable[[SimCommand], Awaitable[bool]]
 
 
 class Copying:
-    """What backups and mirrors share. The target is a cluster of one broker."""
+    """The base of the swarm's tests of backups and mirrors, which copy its cluster to a second one
+    with a single broker."""
 
     def __init__(self, context: SimulatedContext, random: Random, findings: Findings) -> None:
         self._context, self._random, self._findings = context, random, findings
@@ -54,7 +56,8 @@ class Copying:
         self._old, self._new = self._source.client(), self._target.client()
 
     async def prepare(self) -> None:
-        """Start the target, and give the source a group."""
+        """Start the target cluster, and give the source a topic with a consumer group's committed
+        offset."""
         self._target.start()
         await self._fill(READ)
         await offsets.commit(self._old, GROUP, {TopicPartition(READ, 0): 1})
@@ -65,7 +68,7 @@ class Copying:
         await self._old.produce(topic, 0, bytes(batch))
 
     async def follow(self) -> None:
-        """Copy until the heal."""
+        """Keep copying the source cluster until the faults end."""
         raise NotImplementedError
 
     async def _change_access(self) -> None:
@@ -75,7 +78,8 @@ class Copying:
             await self._context.pause(self._random.uniform(0, 1))
 
     async def _add_delay_topics(self, topics: Sequence[str]) -> list[str]:
-        """Return these topics, a new one, and the delay topics that deliver into them."""
+        """Create a delay topic and its target in the source. Return `topics`, that target, and all
+        delay topics that deliver into any of them."""
         await copied_state.add_delay_topic(self._source)
         topics = [*topics, copied_state.REMINDED]
         return [
@@ -132,8 +136,11 @@ class Copying:
 
 
 class Mirroring(Copying):
-    """Two mirrors with wrong clocks, and a promotion in two steps, after each of which the source
-    goes on changing. With an odd seed, the target has a topic and a commit of its own."""
+    """Tests two concurrent mirrors with wrong clocks, and then a promotion in two steps.
+
+    The source goes on changing after each step. With an odd seed, the target has a topic and a
+    committed offset of its own.
+    """
 
     async def prepare(self) -> None:
         await super().prepare()

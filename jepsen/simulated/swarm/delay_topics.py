@@ -1,4 +1,5 @@
-"""What happens to a ledger's delay topic besides its producer's records."""
+"""Cancels, retries and drops records of the swarm's delay topics, and checks these topics after a
+forced recovery."""
 
 from __future__ import annotations
 
@@ -21,12 +22,13 @@ from partitions.testing.network import US
 
 SIZE_LIMIT: Final = "max.message.bytes"
 _LOW_LIMIT: Final = "85"
-"""Most records of a ledger are larger."""
+"""With this `max.message.bytes`, the target topic refuses most of a ledger's records."""
 _RECOVERED_KEY: Final = b"after the recovery"
 
 
 class DelayTopicKeeper:
-    """Cancels records, makes the target refuse others for a while, and retries or drops those."""
+    """Plays the operator of a delay topic: cancels records, makes the target refuse others for a
+    while, and retries or drops the refused ones."""
 
     def __init__(
         self,
@@ -39,7 +41,8 @@ class DelayTopicKeeper:
         self.removed: set[int] = set()
         """The records with these offsets were cancelled or dropped, and must not arrive."""
         self.doubtful: set[int] = set()
-        """For these, that was asked for, so they need not arrive."""
+        """Cancelling or dropping was requested for these offsets and may have succeeded, so their
+        records need not arrive."""
         self.retried: set[int] = set()
         self._context, self._random = context, random
         self._delay_topic, self._target, self._size_limit = delay_topic, target, size_limit
@@ -47,7 +50,8 @@ class DelayTopicKeeper:
         self._client.patience_us = 4 * US
 
     async def work(self) -> None:
-        """Act until the heal, and then have all kept records delivered."""
+        """Cancel, refuse and retry records until the faults end, and then have all refused records
+        delivered."""
         context, random = self._context, self._random
         while not context.healed:
             await context.pause(random.uniform(0, 0.8))
@@ -59,7 +63,8 @@ class DelayTopicKeeper:
         await self.settle()
 
     async def settle(self) -> None:
-        """Give the target its own limit again, and retry until no record is kept."""
+        """Restore the target's size limit, and retry refused records until the delay topic keeps
+        none."""
         due_us, obstacle = self._context.now_us() + 2 * SETTLE_US, ""
         while self._context.now_us() < due_us:
             try:
@@ -118,9 +123,11 @@ async def waiting_in(client: SimClient, delay_topic: str) -> dict[int, int]:
 def check_recovered_delay_topics(
     cluster: SimCluster, broker: SimBroker, findings: Findings
 ) -> None:
-    """A record that a delay topic takes after a forced recovery must not vanish, although the
-    target may have steps that the delay topic has lost. Delay topics whose target was not recovered
-    too are left out."""
+    """Check that a record sent to a delay topic after a forced recovery does not vanish.
+
+    The risk is that the target remembers deliveries which the delay topic has lost. Delay topics
+    whose target was not recovered too are left out.
+    """
     manager, reactor = broker.broker.manager, cluster.reactor
     reactor.run_until(
         lambda: bool(broker.broker.delay_partitions.led()), limit_us=reactor.now_us() + US

@@ -1,4 +1,4 @@
-"""Anomalies after which a run can go on."""
+"""Collects the anomalies of a swarm run that do not have to stop it."""
 
 from __future__ import annotations
 
@@ -23,5 +23,6 @@ class Findings:
         self._found.setdefault(name, []).append(detail)
 
     def verdict(self) -> Verdict:
-        """It is invalid if anything was found."""
+        """Return a verdict with the findings and the counts of checks. It is invalid if there is
+        any finding."""
         return Verdict(not self._found, dict(self._found), {CHECKED: dict(self.checked)})

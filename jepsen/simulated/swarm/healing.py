@@ -33,7 +33,11 @@ HEAL_US: Final = 90 * US
 
 
 class Healing:
-    """It has a cluster of its own, since the other checks of a run need all brokers back."""
+    """Tests that automatic balancing restores full redundancy after a lost broker, a full disk and
+    a corrupted replica.
+
+    The test has a cluster of its own, because the other checks of a run need all brokers back.
+    """
 
     def __init__(self, seed: int, random: Random, settings: dict[str, str]) -> None:
         self._random = random
@@ -45,7 +49,8 @@ class Healing:
         self._is_writing = True
 
     def run(self, findings: Findings) -> None:
-        """Raises Violation unless it heals, keeps all records, and otherwise moves nothing."""
+        """Raise Violation unless the cluster heals, keeps all acknowledged records, and moves no
+        replicas while it is healthy."""
         self._cluster.start()
         self._cluster.run(self._story(), limit_us=4 * HEAL_US)
         findings.checked["healings"] += 1
@@ -100,7 +105,8 @@ class Healing:
             raise Violation("unsettled", f"no healing ({faults}): {nodes} {stuck}")
 
     async def _require_rest(self) -> None:
-        """Only preferred leaders may change."""
+        """Raise Violation if any partition's set of replicas changes within QUIET_US. Its preferred
+        leader may change."""
         before = [set(each.replicas) for each in self._partitions()]
 
         def has_moved() -> bool:
@@ -115,7 +121,10 @@ class Healing:
             broker.crash()
 
     def _may_lose(self) -> bool:
-        """A move may have put the broker beside the rotten replica, as part of its majority."""
+        """Return whether the broker can be lost now without costing a partition its majority.
+
+        A move may have put it beside the corrupted replica.
+        """
         return not any(
             self._cluster.offline(TOPIC, number) or len(each.former or each.replicas) < REPLICAS
             for number, each in enumerate(self._partitions())
@@ -123,7 +132,8 @@ class Healing:
         )
 
     async def _fill(self) -> None:
-        """The disk refuses clients' writes, and stays so when its small replicas have left."""
+        """Fill a disk so that its broker refuses clients' writes, even after its small replicas
+        have moved away."""
         broker = self._cluster.brokers[self._full]
         free = broker.broker.manager.disk_space().minimum * 9 // 10
         broker.disk.capacity_bytes = broker.disk.root.used_bytes() + free

@@ -1,7 +1,7 @@
-"""A cluster that goes back in time, or has a clone beside it, never mixes two histories.
+"""Tests that a cluster which is restored from snapshots, or has a cloned broker, never mixes two
+histories of a log.
 
-Both stories have a cluster of their own, since they may end with brokers that rightly refuse to
-run.
+Both tests have a cluster of their own, since they may end with brokers that rightly refuse to run.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ TOPIC: Final = "kept"
 FORGOTTEN: Final = "forgotten"
 """This topic is created between two snapshots."""
 NEW: Final = "new"
-"""This one is created after the restore."""
+"""This topic is created after the restore."""
 PARTITIONS: Final = 3
 REPLICAS: Final = 3
 SETTINGS: Final = {"log.retention.check.interval.ms": "500"}
@@ -48,11 +48,12 @@ PATIENCE_US: Final = 4 * US
 LIMIT_US: Final = 600 * US
 
 RecordId = tuple[str, int, int]
-"""A topic, a partition and an offset."""
+"""A record is identified by its topic, partition and offset."""
 
 
 class _Story:
-    """A cluster, and the records that it must keep."""
+    """The base of the restore and clone tests: a cluster, and the acknowledged records that it must
+    keep."""
 
     def __init__(self, cluster: SimCluster, random: Random) -> None:
         self.cluster, self._random = cluster, random
@@ -64,7 +65,8 @@ class _Story:
         await self._write(TOPIC)
 
     async def _write(self, topic: str, *, is_promised: bool = True) -> None:
-        """One record for each partition that has a leader."""
+        """Write one record to each partition that accepts it. With `is_promised`, the cluster must
+        keep the acknowledged ones."""
         for number in range(PARTITIONS):
             client, value = self.cluster.client(), self._random.randbytes(400)
             client.patience_us = PATIENCE_US
@@ -78,7 +80,8 @@ class _Story:
                     raise Violation("lost", f"{topic}-{number} has used offset {offset} twice")
 
     async def _check_promises(self) -> None:
-        """Consumers get all promised records, and the topic NEW has no other topic's."""
+        """Raise Violation unless consumers get every record that the cluster must keep, at its
+        acknowledged offset."""
         for topic, number in sorted({record_id[:2] for record_id in self._promised}):
             records = await visible(self.cluster.client(), topic, number)
             found = {(topic, number, each.offset): each.value for each in records}
@@ -88,24 +91,27 @@ class _Story:
 
 
 class RestoreDraw(NamedTuple):
-    """What happens in one `RestoreScript`."""
+    """The random choices of one `RestoreScript`: when each broker's snapshot is taken, and how the
+    brokers are restored."""
 
     order: tuple[int, ...] = (1, 2, 3)
-    """The snapshots are taken in this order, of as many brokers."""
+    """The brokers' snapshots are taken in this order. Its length is the number of brokers."""
     between: tuple[tuple[str, ...], ...] = ((), ("write",))
-    """The EVENTS before the second snapshot, the third, and so on."""
+    """These EVENTS happen before the second snapshot, before the third, and so on."""
     starts: tuple[int, ...] = (1, 2, 3)
     """The brokers start in this order, with writes after the first majority."""
     is_frozen: bool = True
     is_prepared: bool = True
-    """The operator runs the step of the manual. Otherwise they delete what 0.4.0 has named."""
+    """If True, the operator runs `quorate cluster recover --restored-as`, as the manual says.
+    Otherwise they only delete the files `old-copy` and `peer-rounds`, as release 0.4.0 advised."""
     voters: int = 3
     down: int = 0
     """This broker is stopped before the first snapshot; 0 for none."""
 
     @classmethod
     def draw(cls, random: Random) -> RestoreDraw:
-        """Half of the restores have their latest snapshot start last, which is the hard order."""
+        """Draw a restore. In at least half of them the broker with the latest snapshot starts last,
+        which is the hard order."""
         brokers = random.choice((3, 3, 4, 5))
         order = tuple(random.sample(range(1, brokers + 1), brokers))
         return cls(
@@ -122,11 +128,11 @@ class RestoreDraw(NamedTuple):
 
 
 class RestoreScript(_Story):
-    """All brokers are restored from snapshots of different moments.
+    """Tests a cluster whose brokers are all restored from snapshots of different moments.
 
-    With the step of the manual, all of them run in the end, with equal replicas. Without it, those
-    that end name the step, and the others agree. Either way, no write is lost that was acknowledged
-    before the first snapshot or after the restore.
+    After `quorate cluster recover --restored-as`, all of them must run in the end, with equal
+    replicas. Without it, those that exit must name that command, and the others must agree. Either
+    way, no write may be lost that was acknowledged before the first snapshot or after the restore.
     """
 
     def __init__(
@@ -140,7 +146,8 @@ class RestoreScript(_Story):
         self._draw = draw
 
     def run(self, findings: Findings) -> None:
-        """Run the story to its end, and raise Violation if it breaks a rule above."""
+        """Restore the cluster, and raise Violation if it loses a write, its replicas differ, or a
+        broker exits wrongly."""
         self.cluster.start()
         self.cluster.run(self._story(), limit_us=LIMIT_US)
         findings.checked["restores" if self._draw.is_prepared else "unannounced restores"] += 1
@@ -208,7 +215,8 @@ class RestoreScript(_Story):
         }
 
     async def _start(self) -> None:
-        """Clients write as soon as they can, and so before the last brokers have started."""
+        """Start the restored brokers one by one. Clients write as soon as they can, before the last
+        brokers have started."""
         cluster = self.cluster
         for node in self._draw.starts:
             cluster.brokers[node].start()
@@ -228,7 +236,8 @@ class RestoreScript(_Story):
         await self._start()
 
         def all_serve() -> bool:
-            """A supervisor restarts those that have to fetch their metadata again."""
+            """Return whether all brokers are registered. Like a supervisor, restart those that
+            exited to fetch their metadata again."""
             for broker in cluster.brokers.values():
                 if not broker.running and START_AGAIN in (broker.failure or ""):
                     broker.start()
@@ -250,7 +259,8 @@ class RestoreScript(_Story):
             raise Violation("PeerFault", cluster.world.bad_messages[0][1])
 
     def _prepare(self, broker: SimBroker) -> None:
-        """The command is killed twice, at any call of the disk, and then runs to its end."""
+        """Run the restore command on a broker's disk: twice with a crash at a random disk call, and
+        then to its end."""
         disk, part_bytes = broker.disk, int(broker.settings["wal.part.bytes"])
         for is_last in (False, False, True):
             plan = restoring.plan_restore(examine(disk, part_bytes), "drill")
@@ -278,7 +288,8 @@ class RestoreScript(_Story):
                 raise Violation("lost", f"no broker has the record {record_id} any more")
 
     def _check_pair(self, one: SimBroker, other: SimBroker) -> None:
-        """Connected brokers are in one history, so what both have committed is equal."""
+        """Check that two connected brokers have equal replicas, as they must if they share one
+        history."""
         for group, mine in one.broker.manager.replicas.items():
             theirs = other.broker.manager.replicas.get(group)
             if theirs is None:
@@ -295,7 +306,8 @@ class RestoreScript(_Story):
 
 
 def _has(broker: SimBroker, record_id: RecordId, value: bytes) -> bool:
-    """Do the files of this broker, which may have ended, have the record?"""
+    """Return whether the record's value is in the files of this broker, which need not be
+    running."""
     disk = broker.disk.copy(Random(0))
     folders = [f"partitions/{name}" for name in disk.listdir("partitions") if record_id[0] in name]
     for folder in ("wal", *folders):
@@ -318,7 +330,8 @@ class CloneScript(_Story):
         super().__init__(SimCluster(seed, settings=settings, whole_trace=False), random)
 
     def run(self, findings: Findings) -> None:
-        """Run the story to its end, and raise Violation if it breaks a rule above."""
+        """Start a broker and its clone, and raise Violation unless exactly one stays in the cluster
+        and no write is lost."""
         self.cluster.start()
         self.cluster.run(self._story(), limit_us=LIMIT_US)
         findings.checked["clones"] += 1

@@ -20,18 +20,18 @@ from raftlog.errors import CorruptLog
 from raftlog.seams import FileSystem
 
 FILES_MAX: Final = 2
-"""So many indexes of each kind are damaged, one after the other."""
+"""Up to this many indexes of each kind are damaged, one after the other."""
 CHECKPOINT_US: Final = 100_000
 
 
 class _Index(NamedTuple):
-    """Bytes of a file that can be derived from the batches."""
+    """A range of bytes in an index file, which the broker can rebuild from the batches."""
 
     replica: PartitionReplica
     path: str
     positions: range
     read: Callable[[], object]
-    """Reads them as the scrub does."""
+    """This reads the index as the periodic scrub does, so that the broker notices the damage."""
 
 
 async def rot_indexes(
@@ -63,7 +63,10 @@ async def rot_indexes(
 
 
 async def _is_repaired(cluster: SimCluster, broker: SimBroker, index: _Index) -> bool:
-    """Retention or a compaction may also remove the file meanwhile."""
+    """Read a damaged index, and return whether the broker rebuilds it and keeps the replica online.
+
+    It also counts as repaired if retention or a compaction removes the file meanwhile.
+    """
     manager = broker.broker.manager
     tables, before = manager.files.tables, manager.files.tables.rebuilt
     manager.readers.drop(index.path)

@@ -1,4 +1,5 @@
-"""Topics with drawn features. Each has one producer, which remembers the fate of every record.
+"""Writes and checks ledgers: topics with random features, each with one producer that remembers the
+outcome of every record.
 
 Some records break the topic's rules. None of those may be stored or acknowledged.
 """
@@ -41,7 +42,7 @@ DELAY_TOPIC_CONFIGS: Final = {
 KEYS: Final = 6
 TOO_LARGE_BYTES: Final = 12_000
 _FRAME: Final = b"\0\0\0\0\1"
-"""It names the schema with the id 1."""
+"""This prefix of Confluent's wire format says that a value has the schema with id 1."""
 _BROKEN_RULE: Final = (ErrorCode.INVALID_RECORD, ErrorCode.MESSAGE_TOO_LARGE)
 _TIMED_OUT: Final = (
     ErrorCode.INVALID_TXN_STATE,
@@ -61,7 +62,11 @@ class _Sent:
 
 
 class Ledger:
-    """One partition, and perhaps a delay topic before it."""
+    """A topic of one partition, with a producer that remembers each record's outcome so that the
+    topic can be checked exactly.
+
+    With the feature `room`, records reach the topic through a delay topic.
+    """
 
     def __init__(
         self, context: SimulatedContext, name: str, features: Collection[str], random: Random
@@ -161,6 +166,9 @@ class Ledger:
             await self._produce(client, sent)
             _decide(sent, OK)
             return
+        # The outcome always holds what is known if the next call raises. Until EndTxn is sent, the
+        # transaction cannot commit (FAIL). While a commit is in flight it is unknown (INFO), and
+        # only the response makes it OK.
         _decide(sent, FAIL)
         if client.identity.producer_id < 0:
             await client.start()
@@ -190,7 +198,8 @@ class Ledger:
     # --- checking
 
     async def check(self, findings: Findings) -> None:
-        """Compare what a consumer sees with what the producer was told."""
+        """Compare what a consumer reads with what was acknowledged, and report lost, changed,
+        repeated or forbidden records."""
         client = self._cluster.client()
         excused = (
             await self._check_delay_topic(client, self.keeper, findings) if self.keeper else ()
@@ -239,7 +248,12 @@ class Ledger:
         return start
 
     def _may_be_compacted(self, number: int, present: Collection[int]) -> bool:
-        """A record whose fate is unknown may arrive late. Wrong clocks and retries reorder."""
+        """Return whether compaction may have removed this record, because a later record or
+        tombstone has its key.
+
+        A record with an unknown outcome may have arrived late, and wrong clocks and retries in a
+        delay topic reorder records, so these count as later too.
+        """
         key = self._sent[number].record.key
         is_ordered = not (self.keeper and (self._has_wrong_clocks or self.keeper.retried))
         return "compaction" in self.features and any(
@@ -251,7 +265,8 @@ class Ledger:
     async def _check_times(
         self, client: SimClient, found: list[Record], findings: Findings
     ) -> None:
-        """A search by time skips no record. It may find an aborted one before it."""
+        """Check that ListOffsets by timestamp skips no record. It may return an aborted record
+        before the wanted one."""
         for wanted in self._random.sample(found, min(len(found), 3)):
             offset = await client.list_offsets(self.name, 0, wanted.timestamp)
             if not 0 <= offset <= wanted.offset and wanted in await read_whole(client, self.name):
@@ -290,7 +305,8 @@ class Ledger:
 
 
 async def read_whole(client: SimClient, topic: str, partition: int = 0) -> list[Record]:
-    """What a consumer sees. It begins again if retention overtakes it."""
+    """Return the records that a consumer sees in a partition. Start over if a request fails, as
+    when retention overtakes the reader."""
     for _ in range(3):
         with suppress(ClientError):
             return await visible(client, topic, partition)

@@ -28,13 +28,15 @@ from raftlog.testing.reactor import steady_disk
 TOPIC: Final = "probe"
 PARTITIONS: Final = 3
 FAILOVER_US: Final = 10 * US
-"""An election, and the time-outs of a client that asks the wrong broker a few times."""
+"""A write must succeed within this time after a fault. It allows for an election, and for a client
+that times out at the wrong broker a few times."""
 HANG_US: Final = 15 * US
 """A disk that hangs takes this much longer to be noticed."""
 RESERVE_BYTES: Final = 512 * 1024
 LARGE_BYTES: Final = 20_000
 FLOOD_WAL_SEGMENTS: Final = 40
-"""A flood has enough bytes for so many segments of the write-ahead log, if these are small."""
+"""The fault `flood` writes enough to fill this many segments of the write-ahead log, up to
+FLOOD_BYTES_MAX."""
 FLOOD_BYTES_MAX: Final = 3 * 1024 * 1024
 FLOOD_SETTINGS: Final = {
     "wal.max.bytes": "0",
@@ -42,19 +44,25 @@ FLOOD_SETTINGS: Final = {
     "raft.max.inflight.bytes": "65536",
     "raft.max.append.bytes": "32768",
 }
-"""All that is in flight may end up in one group commit, so it shrinks with the segments."""
+"""A flood lowers the limits on data in flight to match the small WAL segments, because all of it
+may end up in one group commit."""
 RETURN_US: Final = 3 * US // 2
-"""Brokers look at their disks, and dial their peers, once a second."""
+"""A broker needs this long to notice that a fault is over: it checks its disk, and dials its peers,
+once a second."""
 
 
 class _RotatingClient(SimClient):
-    """It asks the brokers in turn. Random choices could hit the faulty one until time runs out."""
+    """A client that tries the brokers in turn, because random choices could hit the faulty one
+    until time runs out."""
 
     _any_brokers = Client._any_brokers
 
 
 class LoneFault:
-    """Each fault is a method with the name that the draw has for it."""
+    """Injects a single fault into a healthy cluster, and checks writes and health while it lasts.
+
+    Each name in `draw.LONE_FAULTS` has a method here.
+    """
 
     def __init__(self, context: SimulatedContext, random: Random, findings: Findings) -> None:
         self._context, self._cluster = context, context.cluster
@@ -130,7 +138,8 @@ class LoneFault:
         await rot_indexes(self._cluster, victim, self._random, self._findings)
 
     async def _disk_small(self, victim: SimBroker) -> None:
-        """Only the broker fills its disk, so it has to stop at its reserve."""
+        """Shrink a broker's disk and write more than fits. Nothing else fills the disk, so the
+        broker has to stop at its reserve."""
         reserve = await self._shrink([victim], 100_000)
         await self._pour(reserve + 400_000)
 
@@ -139,7 +148,8 @@ class LoneFault:
         await self._shrink(self._cluster.running(), -100_000)
 
     async def _shrink(self, brokers: Iterable[SimBroker], free_bytes: int) -> int:
-        """Leave so much space above the reserve, until the brokers have seen it. Returns that."""
+        """Shrink the disks to `free_bytes` above their reserve, wait until the brokers have
+        noticed, and return the reserve."""
         for broker in brokers:
             reserve = max(RESERVE_BYTES, 2 * broker.unchecked_settings["wal.part.bytes"])
             broker.disk.capacity_bytes = broker.disk.root.used_bytes() + reserve + free_bytes
@@ -148,7 +158,8 @@ class LoneFault:
         return reserve
 
     async def _flood(self, victim: SimBroker) -> None:
-        """Producers are faster than the checkpoints. The write-ahead log must keep its bound."""
+        """Produce faster than a broker can checkpoint, and check that its write-ahead log stays
+        within its bound."""
         victim.slow(lambda random, background: 50_000 if background else 200)
         self._cures.callback(victim.slow, steady_disk)
         part_bytes = victim.unchecked_settings["wal.part.bytes"]
@@ -169,7 +180,8 @@ class LoneFault:
         await self._pour(min(FLOOD_WAL_SEGMENTS * part_bytes, FLOOD_BYTES_MAX), look)
 
     async def _pour(self, size: int, look: Callable[[], None] = lambda: None) -> None:
-        """Write so many bytes as fast as they are taken."""
+        """Produce about `size` bytes as fast as the cluster accepts them, and call `look` after
+        each batch."""
 
         async def write(partition: int) -> None:
             client = _client(self._cluster, self._patience_us)
@@ -184,7 +196,8 @@ class LoneFault:
             await task
 
     async def _drill(self, victim: SimBroker) -> None:
-        """Snapshots of all volumes run as a cluster elsewhere. Then one reaches an original."""
+        """Run snapshots of all volumes as a separate cluster, and check that one of its brokers is
+        refused when it reaches an original."""
         cluster = self._cluster
         drill = SimCluster(cluster.seed + 1, len(cluster.brokers), whole_trace=False)
         drill.world.bucket.objects = dict(cluster.world.bucket.objects)

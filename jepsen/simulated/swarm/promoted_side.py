@@ -64,7 +64,8 @@ async def furnish(client: Client, topic: str, random: Random) -> None:
 
 
 async def clear_out(client: SimClient, topic: str, group: str) -> None:
-    """Remove what `furnish` has made, a topic's records, and the offset of its group."""
+    """Delete the user, ACLs, quota and cluster default that `furnish` has made, the topic's
+    records, and the group's offset."""
     acls = wire.delete_acls.DeleteAclsFilter(
         resource_type_filter=_ANY,
         resource_name_filter=None,
@@ -94,8 +95,11 @@ async def _set_quota(client: Client, rate: int | None) -> None:
 
 
 async def state_of(client: Client, topics: Collection[str], read: str, group: str) -> State:
-    """Return all that the clients of these topics depend on, by names for the verdict. `group`
-    reads the topic `read`, whose records no retention removes."""
+    """Return the users, quotas, settings, ACLs and offsets that clients of these topics depend on,
+    under readable names.
+
+    `group` reads the topic `read`, whose records no retention removes.
+    """
     found: State = {f"user {each.user}": each for each in await users.export_credentials(client)}
     found |= {f"quota {q.name} of {q.entity}": q.value for q in await describing.quotas(client)}
     found["the cluster's settings"] = await describing.cluster_settings(client)
@@ -122,7 +126,8 @@ async def state_of(client: Client, topics: Collection[str], read: str, group: st
 
 
 def compare(before: State, after: State, findings: Findings) -> None:
-    """New users and quotas may have come."""
+    """Add a finding for everything in `before` that has changed on the promoted cluster. New users
+    and quotas are allowed."""
     findings.checked["promoted sides"] += 1
     for name, value in before.items():
         if after.get(name) != value:

@@ -1,4 +1,5 @@
-"""A queue with a backoff and dead letters, which killed commands send back during the storm.
+"""Tests a share group with a retry backoff and dead letters, which are replayed during the faults
+by commands that get killed.
 
 A job's first record succeeds, fails once, fails always or is rejected. Replayed records succeed.
 """
@@ -37,7 +38,8 @@ _FINE, _FLAKY, _HOPELESS, _REJECTED = range(4)
 
 
 class DrawnQueue:
-    """One partition, one worker, and an operator who replays."""
+    """A work queue on a share group, with one partition, one worker, and an operator who replays
+    its dead letters."""
 
     def __init__(
         self, context: SimulatedContext, dead_letter_topic: str, random: Random, findings: Findings
@@ -55,10 +57,11 @@ class DrawnQueue:
         ]
         self._strays = [Record(key=b"stray")] * random.randrange(2)
         self._accepted: set[int] = set()
-        """The jobs that the worker has done, whether or not it could say so."""
+        """The worker has done these jobs, whether or not its acknowledgement arrived."""
         self._ended: set[int] = set()
         self._released_us: dict[int, int] = {}
-        """Both are by offset, and only have acknowledgements that have succeeded."""
+        """`_ended` has the offsets that were accepted or rejected, and `_released_us` the time at
+        which each was released. Only successful acknowledgements count."""
 
     async def create(self) -> None:
         """Create the queue with its jobs, and perhaps a dead letter that has to stay."""
@@ -95,7 +98,7 @@ class DrawnQueue:
                 await client.produce(topic, 0, bytes(batch))
 
     async def work(self) -> None:
-        """Work until the heal, and until nothing is open."""
+        """Process jobs until the faults have ended and the share group has no lag."""
         context, client = self._context, SimCommand(self._cluster).client(self._cluster)
         member = f"worker-{self._random.getrandbits(32)}"
         worker, due_us = ShareConsumer(client, GROUP, member, TOPIC, lambda error: None), 0
@@ -149,7 +152,8 @@ class DrawnQueue:
         return await commands.replay(self._cluster, TOPIC, GROUP, DEAD_LETTER_TOPIC, killed_at)
 
     async def check(self) -> None:
-        """After a last replay, every job is done, and each dead letter has come back once."""
+        """Replay once more, and check that every job is done, and that dead letters came back
+        unchanged and no more often than they were written."""
         findings, client = self._findings, self._cluster.client()
         await self.work()
         if (stayed := await self._replay()) != len(self._strays):

@@ -1,8 +1,9 @@
-"""`quorate cluster recover` on the volume of a broker, as if the others were lost.
+"""Tests `quorate cluster recover` on a broker's volume, as if the other brokers were lost.
 
-It works on a snapshot, so the run goes on. Some partitions get flipped bits. The command is
-killed at any disk call, and repeated. Then the broker must serve all that the first preview showed.
-Sometimes a second broker has survived. It follows in the same way, and must then join.
+The command works on a snapshot, so the run goes on. Some partitions get flipped bits. The command
+is killed at any disk call, and repeated. Then the broker must serve all that the first preview
+showed. Sometimes a second broker has survived: it follows the recovery's report, is interrupted in
+the same way, and must then join.
 """
 
 from __future__ import annotations
@@ -31,11 +32,13 @@ from raftlog.types import METADATA_GROUP
 
 CALLS_MAX: Final = 150
 COMPACTION_US: Final = 3_000_000
-"""A snapshot may wait so long for the first compactions."""
+"""Taking the snapshot may wait this long for the first compactions, so that it has compacted
+files."""
 
 
 async def rehearse(context: SimulatedContext, random: Random, findings: Findings) -> None:
-    """Take the snapshot at some moment of the storm, and recover it."""
+    """Snapshot one or two brokers at a random moment of the faults, force a recovery on the
+    snapshots, and check it."""
     await context.pause(random.uniform(1, STORM_S + 1))
     cluster = context.cluster
     if random.random() < 0.5:
@@ -126,7 +129,8 @@ def _part_bytes(broker: SimBroker) -> int:
 
 
 def _plan(broker: SimBroker, survivors: list[SimBroker], random: Random) -> recover.Forced:
-    """The preview for all groups that need a recovery."""
+    """Plan the recovery of all Raft groups that need one, as the command's preview does, without
+    changing the disk."""
     disk, me, calls = broker.disk, broker.replica, broker.disk.calls
     groups = [each.group for each in _look(broker).copies]
     here = recover.examine(disk, _part_bytes(broker), groups)
@@ -151,7 +155,8 @@ def _check(alone: SimCluster, broker: SimBroker, plan: recover.Forced, findings:
     manager, reactor = broker.broker.manager, alone.reactor
 
     def unserved() -> list[str]:
-        """A partition that was deleted, or had moved away, may be gone."""
+        """List the recovered partitions that are offline or not fully served. One that was deleted,
+        or had moved away, may be absent."""
         return [
             f"{copy.name} up to offset {copy.last.offset} {manager.offline.get(copy.group, '')}"
             for copy in plan.copies

@@ -27,7 +27,7 @@ class _Producer:
     """An idempotent producer, which repeats its batch until it is acknowledged."""
 
     def __init__(self, cluster: SimCluster, name: bytes, told: dict[int, bytes | None]) -> None:
-        """`told` gets the value of each acknowledged offset."""
+        """Create a producer that records the value of each acknowledged offset in `told`."""
         self.client, self._name, self._told = cluster.client(), name, told
         self._sequence = 0
 
@@ -50,7 +50,11 @@ class _Producer:
 
 
 async def retry_after_truncation(cluster: SimCluster, random: Random, findings: Findings) -> None:
-    """The cluster must be healthy, and is so again afterwards."""
+    """Check that a batch which a leader has truncated is written exactly once when it is retried at
+    that same replica.
+
+    The cluster must be healthy, and is healthy again afterwards.
+    """
     told: dict[int, bytes | None] = {}
     late, other = _Producer(cluster, b"late", told), _Producer(cluster, b"other", told)
     await late.client.create_topic(TOPIC, 1, 3)
@@ -64,6 +68,10 @@ async def retry_after_truncation(cluster: SimCluster, random: Random, findings: 
     if former is None:
         return
 
+    # The isolated leader appends the batch, but cannot commit it. The other producer then takes
+    # that offset under a new leader, so after the heal the former leader truncates the batch. If it
+    # still remembered the batch's sequence number, it would acknowledge the retry as a duplicate,
+    # and the record would be lost.
     cluster.cut_off(former.node)
     patience_us, late.client.patience_us = late.client.patience_us, 1
     with suppress(ClientError):

@@ -40,7 +40,11 @@ SIDE_POOL: Final = ClientPool(3, 20.0)
 
 
 class SwarmRun(SimulatedRun):
-    """See the package."""
+    """A simulated run with the extra workloads, topics, activities and checks that its seed has
+    drawn.
+
+    It has a storm of overlapping faults, then single faults on the healed cluster, and then rest.
+    """
 
     def __init__(self, plan: SimulationPlan, draw: Draw) -> None:
         super().__init__(plan)
@@ -160,7 +164,8 @@ class SwarmRun(SimulatedRun):
             yield self._raise_level()
 
     async def _raise_level(self) -> None:
-        """It is refused while a broker is missing."""
+        """Upgrade to the highest feature level during the faults. Retry, because that is refused
+        while a broker is missing."""
         context, client = self.context, self.cluster.client()
         await context.pause(self._plan.random("level").uniform(0, STORM_S))
         while True:
@@ -201,7 +206,8 @@ class SwarmRun(SimulatedRun):
         self.context.check_processes()
 
     async def _check_health(self) -> None:
-        """After the storm the cluster is healthy again, unless a fault leaves a mark for long."""
+        """Check that the cluster reports itself healthy after the faults, unless one of them has
+        lasting effects."""
         context = self.context
         if context.has_planned("rot", "bucket", "clone", "old-copy"):
             return

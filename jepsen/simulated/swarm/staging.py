@@ -29,17 +29,23 @@ from partitions.testing.tiering import check_objects
 
 TOPIC: Final = "production"
 RECORDS: Final = 4
-"""Written before the snapshots, and as many while the clone runs."""
+"""This many records are written before the snapshots, and as many again while the clone runs."""
 AGES_US: Final = (0, 0, US)
-"""Of the snapshots, when the clone starts. A fresh one knows the original's token."""
+"""The snapshots have one of these ages when the clone starts. A fresh one knows the original's
+ownership token in the object store."""
 PAUSE_US_MAX: Final = US // 2
 LAST_US: Final = 2 * US
-"""The clone then runs for longer than its waits after a start."""
+"""The clone keeps running for this long at the end, which is longer than a broker waits after its
+start."""
 
 
 async def run_beside(cluster: SimCluster, random: Random, findings: Findings) -> None:
-    """It needs a healed cluster: a clone beside an original that is down cannot be told from a
-    restart. Raises Violation."""
+    """Run a clone of the cluster beside it, and raise Violation if the clone changes the object
+    store or the original loses records.
+
+    The cluster must be healed: a clone beside an original that is down cannot be told from a
+    restart.
+    """
     client, values = cluster.client(), list[bytes]()
     await client.create_topic(TOPIC, 1, 3, tiering.CONFIGS)
     values += [await _write(client, TOPIC, random) for _ in range(RECORDS)]

@@ -1,4 +1,5 @@
-"""The hooks of all containers ask during the storm. No two may be told that they can stop."""
+"""Runs the pre-stop hooks of all brokers' containers during the faults. No two brokers may be
+allowed to stop at once."""
 
 from __future__ import annotations
 
@@ -21,7 +22,8 @@ QUERY: Final = f"{stopping.IGNORE}&{stopping.RESERVE}={TICKET}"
 
 
 def run_hook(broker: SimBroker, on_done: Callable[[bool], None], query: str = QUERY) -> None:
-    """Ask once, as the broker's container does. A broker that ends meanwhile never answers."""
+    """Ask once whether the broker may stop, as its container's hook does. If the broker dies
+    meanwhile, `on_done` is never called."""
     ask = partial(ask_to_stop, broker.broker, lambda ticket: ticket == TICKET, query)
     broker.broker.engine.reactor.call_soon(
         lambda: ask(lambda risks: on_done(stopping.can_stop(risks, query)))
@@ -29,7 +31,11 @@ def run_hook(broker: SimBroker, on_done: Callable[[bool], None], query: str = QU
 
 
 async def compete(context: SimulatedContext, random: Random, findings: Findings) -> None:
-    """A permission counts until its process ends, which the storm sees to, or until it expires."""
+    """Keep running every broker's pre-stop hook, and add a finding if two brokers are allowed to
+    stop at the same time.
+
+    A permission counts until it expires, or until a fault kills its broker's process.
+    """
     cluster = context.cluster
     allowed_until_us: dict[Broker, int] = {}
 

@@ -20,14 +20,17 @@ from partitions.testing.tasks import Promise
 
 FAULTS: Final = ("disk-full", "disk-low", "disk-hang", "drained", "kill", "cut")
 NOTICE_US: Final = 3 * US // 2
-"""Brokers look at their disks once a second."""
+"""A broker notices a full disk within this time, because it checks its disk once a second."""
 
 
 class StopScript:
-    """It has a cluster of its own, in which nothing else holds up a write."""
+    """Tests that writes go on after stopping a broker that `can-stop` has approved.
+
+    The test has a cluster of its own, in which nothing else holds up a write.
+    """
 
     def __init__(self, seed: int, random: Random, faults: tuple[str, ...] | None = None) -> None:
-        """Without `faults`, they are drawn."""
+        """Give each of `faults` to a different broker. With None, draw up to two faults."""
         self._random = random
         self._cluster = SimCluster(seed, 3, whole_trace=False)
         names = random.choices(FAULTS, k=random.randrange(3)) if faults is None else faults

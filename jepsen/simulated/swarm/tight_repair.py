@@ -21,7 +21,7 @@ PARTITIONS: Final = 24
 BATCH_BYTES: Final = 50_000
 BATCHES: Final = 3
 WAL_SEGMENT_BYTES: Final = 64 * 1024
-"""The minimum of free space is two segments of the write-ahead log at least."""
+"""WAL segments are small here, because a broker keeps free space for at least two of them."""
 OWN_SETTINGS: Final = {
     "auto.replica.rebalance.disk.percent.max": "90",
     "log.dirs.free.bytes.min": str(2 * WAL_SEGMENT_BYTES),
@@ -33,7 +33,8 @@ REPAIR_US: Final = 60 * US
 
 
 class TightRepair:
-    """It has a cluster of its own, like `Healing`."""
+    """Tests, on a cluster of its own, that automatic repair after a lost broker does not fill the
+    remaining disks."""
 
     def __init__(self, seed: int, random: Random) -> None:
         self._random = random
@@ -73,7 +74,8 @@ class TightRepair:
             raise Violation("unsettled", "a repair without space neither ends nor says so")
 
     def _is_over(self) -> bool:
-        """Nothing moves, and what is left on the lost broker is reported."""
+        """Return whether no reassignment is running, and the controller reports being stuck exactly
+        if replicas remain on the lost broker."""
         topic = newest_image(self._cluster).topic(TOPIC)
         assert topic is not None
         is_left = any(r.node == self._lost for each in topic.partitions for r in each.replicas)

@@ -16,14 +16,17 @@ from partitions.tiering.ownership import Ownership
 LOOK_US: Final = 50_000
 REST_US: Final = 3 * US // 2
 RESTS_MAX: Final = 60
-"""With tiny thresholds, the periodic tasks take long to work off what the clients have left."""
+"""Sizes get this many intervals to stop growing. With tiny thresholds, the periodic tasks take long
+to work off what the clients have left."""
 
 
 class RedundancyWatch:
-    """No partition ever has fewer voters than the fewest replicas that it was assigned."""
+    """Checks periodically that no partition has fewer voters than the fewest replicas that it was
+    ever assigned."""
 
     def __init__(self, cluster: SimCluster) -> None:
-        """It is made before the first start."""
+        """Begin watching. Create the watch before any broker starts, so that it sees every
+        assignment."""
         self._cluster = cluster
         self._fewest: dict[int, int] = {}
         self._directories = {broker.replica for broker in cluster.brokers.values()}
@@ -75,9 +78,12 @@ def _sizes(cluster: SimCluster) -> dict[str, int]:
 
 
 async def check_rest(cluster: SimCluster) -> None:
-    """Without clients, each size must stand still for longer than the intervals of the periodic
-    tasks. The token for the object store is meant to be renewed for ever, so that pauses
-    meanwhile."""
+    """Check that disk usage, open files, entries, terms, timers and objects stop growing when there
+    are no clients.
+
+    Each must stand still for longer than the intervals of the periodic tasks. The ownership token
+    in the object store is meant to be renewed for ever, so its renewal is paused meanwhile.
+    """
     with patch.object(Ownership, "_renew", _do_nothing):
         await _require_rest(cluster)
 
