@@ -152,11 +152,11 @@ def _problems(side: Side) -> Iterator[str]:
             "so the true latencies are higher."
         )
     if unread := sum(each.unread for each in side.paced):
-        yield f"{unread:,} acknowledged records did not arrive, and are missing from end to end."
+        yield f"{unread:,} acknowledged records did not arrive, so end-to-end latency omits them."
 
 
 def _not_kept(paced: Pacer, cores: float) -> str:
-    who = "this client" if paced.limit() == "client" else "the cluster, or the way to it,"
+    who = "this client" if paced.limit() == "client" else "the cluster, or the network,"
     if paced.limit() == "cluster" and cores >= BUSY_CORES:
         who = f"the cluster or this client, which used {cores:.1f} cores,"
     return (

@@ -115,6 +115,6 @@ def _own_registry(here: Container, target: Target) -> Iterator[Target]:
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
         assert process.stdout is not None
         if not (line := process.stdout.readline()):
-            raise Failed("the registry for its schemas has not started: the log says why")
+            raise Failed("the temporary schema registry did not start: see the container's log")
         named = (("", json.loads(line)["url"]),)
         yield replace(target, registry=target.registry._replace(named=named))

@@ -108,7 +108,7 @@ def bootstrap(
         voters.append(Voter(seat.response.node_id, directory, seat.host, seat.port))
     own = next((voter for voter in voters if voter.node_id == node), None)
     if own is None:
-        return StartRefusal(f"broker {node} is no voter: run this in the container of one")
+        return StartRefusal(f"broker {node} is not a voter: run this in a voter's container")
     voters.sort()
     drawn = hashlib.sha256(b"".join([voter.directory_id for voter in voters])).hexdigest()[:32]
     return Properties(cluster_id or drawn, node, own.directory_id, tuple(voters))

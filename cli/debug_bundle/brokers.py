@@ -123,7 +123,7 @@ async def _cluster(asked: QueriedBroker, client: Client, address: Address) -> di
 async def _settings(asked: QueriedBroker, client: Client, address: Address) -> list[SettingValue]:
     """Return the broker's settings that are not defaults, with secrets redacted."""
     if asked.node is None:
-        raise ClientError("it does not say which broker it is", FailureStage.NO_RESPONSE)
+        raise ClientError("its broker id is unknown", FailureStage.NO_RESPONSE)
     found = await given(client, BROKER, [str(asked.node)], address)
     return [_hidden(row) for rows in found.values() for row in rows]
 
@@ -138,7 +138,7 @@ async def _topic_settings(
     for first in range(0, len(names), TOPICS_PER_REQUEST):
         if client.network.now_s() > deadline_s:
             raise ClientError(
-                f"only {first} topics are described in time", FailureStage.NO_RESPONSE
+                f"only {first} topics were described in time", FailureStage.NO_RESPONSE
             )
         some = await given(client, TOPIC, names[first : first + TOPICS_PER_REQUEST], address)
         found |= {name: list(map(_hidden, rows)) for name, rows in some.items() if rows}

@@ -65,7 +65,7 @@ class GroupSelection:
                 groups = ", ".join(str(copy.group) for copy in found)
                 raise Invalid(
                     f"--partition {name}: groups {groups} have that name, of a topic that was "
-                    "deleted and made again; this copy has not heard which of them is gone. "
+                    "deleted and recreated; this directory does not know which was deleted. "
                     "Recover the metadata first, and start the broker once"
                 )
         for topic in self.topics:
@@ -228,7 +228,7 @@ def refuse_comparison(
         if each.preferred is not None:
             raise PreconditionFailed(
                 f"{each.copy.name}: {noun} {each.preferred} has an equal copy, and only one of "
-                f"them may go on: force it on {noun} {each.preferred}, with this one's report"
+                f"them may be kept: force it on {noun} {each.preferred}, with this one's report"
             )
 
 
@@ -237,4 +237,4 @@ def read_report(path: Path) -> RecoveryReport:
     try:
         return recover.decode_report(files.read_text(path, files.REPORT), str(path))
     except Misconfigured as error:
-        raise Invalid(f"cannot take {path} as a report: {error}") from error
+        raise Invalid(f"cannot read {path} as a report: {error}") from error

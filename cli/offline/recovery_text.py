@@ -73,8 +73,8 @@ def show(
 
 
 _WHAT_TO_DO = """
-Nothing is named, and nothing was changed. If a majority of a group's voters can still be started,
-start them: it goes on by itself. If it is lost for good:
+Nothing is selected, and nothing was changed. If a majority of a group's voters can still be
+started, start them: it goes on by itself. If the majority is lost for good:
   1. On every survivor: quorate cluster recover --config BROKER.toml -o json > BROKER.json
   2. On one, name what is lost (--metadata, --partition TOPIC:N, --all-partitions-of TOPIC), with
      --compare for each of the others' files: it says whose copy has the highest (term, index).
@@ -244,7 +244,7 @@ def _show_next(data: Path, plan: Forced, report: str) -> None:
         echo("  3. A lost directory is replaced by a new one. A voter gets back its vote:")
         echo(*_format_command(properties))
     echo("  Partitions that were forced have one copy now, and are shown as under-replicated;")
-    echo("  min.insync.replicas above 1 keeps acks=all producers out of them.")
+    echo("  min.insync.replicas above 1 makes them reject writes with acks=all.")
 
 
 def _format_command(properties: Properties) -> list[str]:

@@ -61,7 +61,7 @@ class MachineEndpoints:
             if worker.admin is not None and worker.pid is not None:
                 if response := await _respond(worker.admin, path, kind, WORKER_S, None):
                     return AdminResponse(response.status, kind, iter((response.body,)))
-        return text_answer(503, "no worker responds, so it is unknown what needs them\n")
+        return text_answer(503, "no worker responds, so it is unknown whether they can stop\n")
 
     async def _metrics(self, *, openmetrics: bool) -> AdminResponse:
         kind = exposition.OPENMETRICS if openmetrics else exposition.TEXT

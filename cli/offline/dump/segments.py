@@ -47,7 +47,7 @@ def batches(
     while position < size:
         header = _header(file, position, size)
         if header is None:
-            yield wrong(name, position, size, durable, f"no batch header here, {size} bytes end")
+            yield wrong(name, position, size, durable, f"no batch header; file has {size} bytes")
             return
         data = file.pread(header.size, position)
         if expected < header.base_offset < gaps_end:
@@ -129,7 +129,7 @@ def sidecar_lines(name: str, data: bytes, base: int, durable: int) -> Iterator[D
     """Yield every record of a segment's `.raft` file, whose first `durable` bytes must be valid."""
     position, size = len(sidecar.MAGIC), len(data)
     if data[:position] != sidecar.MAGIC:
-        yield wrong(name, 0, size, durable, "it does not begin as a sidecar must")
+        yield wrong(name, 0, size, durable, "it lacks the magic bytes of a .raft file")
         return
     start = position
     for end, record in sidecar.decode(data, sidecar.salt_of(base), position):

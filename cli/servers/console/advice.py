@@ -56,7 +56,7 @@ def _worst(health: Health) -> tuple[str, str, str]:
     effect = _effect(health.verdict, summary)
     if not down:
         text = sentence(f"{summary['reasons'][0]}; {effect}")
-        return text, "If this does not pass, look at the details:", "quorate cluster status"
+        return text, "If this persists, look at the details:", "quorate cluster status"
     who = f"Broker {down[0]} is" if len(down) == 1 else f"Brokers {_listed(down)} are"
     them = "it" if len(down) == 1 else "them"
     if not health.is_quorate:

@@ -62,7 +62,7 @@ class Cache:
         if len(entries) >= ENTRIES_MAX:
             ended = [key for key, entry in entries.items() if entry.done.is_set()]
             if not ended:
-                raise ViewRefused("Too many of your pages wait for the brokers.", 429)
+                raise ViewRefused("Too many of your pages are waiting for brokers. Try again.", 429)
             del entries[ended[0]]
 
     async def _run(

@@ -50,13 +50,13 @@ async def form_of(request: Request) -> QueryParams:
     try:
         return QueryParams(parse_qsl(text, keep_blank_values=True, max_num_fields=FIELDS_MAX))
     except ValueError:
-        raise ViewRefused(f"A form may have {FIELDS_MAX:,} fields.", 413) from None
+        raise ViewRefused(f"A form may have at most {FIELDS_MAX:,} fields.", 413) from None
 
 
 def check_names(names: Mapping[str, str]) -> None:
     """Raise ViewRefused if a parameter of the URL's path is too long for Kafka's protocol."""
     if any(len(name.encode()) > NAME_BYTES_MAX for name in names.values()):
-        raise ViewRefused(f"A name may have {NAME_BYTES_MAX:,} bytes.", 414)
+        raise ViewRefused(f"A name may have at most {NAME_BYTES_MAX:,} bytes.", 414)
 
 
 def check_action(route: Route, visit: Visit, form: QueryParams, names: Mapping[str, str]) -> None:

@@ -188,9 +188,9 @@ class _Connection:
                 self._is_head = False
         except h11.RemoteProtocolError as error:
             status = error.error_status_hint
-            sentence = "This is no valid request of HTTP/1.1."
+            sentence = "This is not a valid request in HTTP/1.1."
             if status == HTTPStatus.REQUEST_HEADER_FIELDS_TOO_LARGE:
-                sentence = f"The address and the headers have more than {HEAD_BYTES_MAX} bytes."
+                sentence = f"The URL and the headers have more than {HEAD_BYTES_MAX} bytes."
             await self._refuse(status, sentence)
         except _Refused as refused:
             await self._refuse(refused.status, refused.sentence)
@@ -258,7 +258,7 @@ class _Connection:
     def _check(self, headers: dict[bytes, bytes]) -> None:
         names = self._server.hosts
         if names is not None and not _is_known(headers.get(b"host", b""), names):
-            raise _Refused(421, "This server has another name. To add one, give it --allow-host.")
+            raise _Refused(421, "Unknown host name. To accept it, start with --allow-host.")
         self._check_size(int(headers.get(b"content-length", 0)))
 
     def _check_size(self, size: int) -> None:

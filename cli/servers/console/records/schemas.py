@@ -205,7 +205,7 @@ def _encoded(
     if entry is None:
         return None
     if entry.id is None:
-        raise Failed("the registry tells no id for the schema of its newest record")
+        raise Failed("the registry returned no id for the schema of the topic's newest record")
     message = None
     if newest is not None and entry.type == "PROTOBUF":  # A file may have several messages.
         with suppress(InvalidData):

@@ -98,7 +98,7 @@ async def list_acls(visit: Visit) -> Data:
         try:
             found = await acls.listed(visit.client, AclFilter())
         except Denied:
-            raise ViewRefused("You may not describe the cluster, so not its ACLs.", 403) from None
+            raise ViewRefused("Listing ACLs needs Describe on the cluster.", 403) from None
         except acls.AclsAreOff:
             return None
         return sorted(map(acls.described, found), key=lambda row: [*row.values()])

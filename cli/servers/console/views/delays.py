@@ -165,5 +165,5 @@ async def _named_record(visit: Visit) -> tuple[str, int, int]:
     delay_topic, offset = visit.text("room"), visit.number("offset", -1)
     partition = visit.number("partition", -1, high=len(await partitions_of(visit, delay_topic)) - 1)
     if min(partition, offset) < 0:
-        raise ViewRefused("A record is named by its partition and its offset.", 400)
+        raise ViewRefused("Give the partition and the offset of the record.", 400)
     return delay_topic, partition, offset

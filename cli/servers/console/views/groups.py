@@ -131,7 +131,7 @@ def _change(row: ResetRow) -> int | None:
 @routes.action("/groups/{group}/reset", confirm="group")
 async def reset(visit: Visit, group: str) -> Done:
     """Move the offsets of a group without members."""
-    forms.required(visit, "to", "the new place of the offsets")
+    forms.required(visit, "to", "the position to reset the offsets to")
     chosen, goal = _selection(visit), _goal(visit)
     rows = await groups.reset(visit.client, group, chosen, goal, True, whole_topics=True)
     if failed := [row for row in rows if row["error"]]:

@@ -37,7 +37,8 @@ async def listed(visit: Visit) -> tuple[list[ListedGroupSummary], list[str]]:
 async def rows_of_all(visit: Visit, found: Sequence[ListedGroupSummary]) -> list[Data]:
     """Return cached `rows` for many groups. Raises ViewRefused for more than `ASKED_MAX`."""
     if len(found) > ASKED_MAX:
-        raise ViewRefused(f"This needs the offsets of more than {ASKED_MAX:,} groups.", 400)
+        text = f"This needs the offsets of more than {ASKED_MAX:,} groups, which takes too long."
+        raise ViewRefused(text, 400)
     work = partial(rows, visit.client, found)
     return await visit.shared(("all lags", *found), work, ALL_S)
 
