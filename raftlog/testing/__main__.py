@@ -45,7 +45,7 @@ def main(arguments: list[str] | None = None) -> int:
             parser.error(str(error))
         return _run_one(options, given)
     if overridden(given):
-        parser.error("the options of a run need --seed")
+        parser.error("options that override what a seed draws need --seed")
     try:
         return _run_many(given)
     except Misconfigured as error:
@@ -155,7 +155,7 @@ def _replay(path: Path) -> int:
         print(f"{path}: {reason}", file=sys.stderr)
         return 2
     played = play(schedule)
-    done = f"{len(played.events)} of {len(schedule.events)} events had something to do"
+    done = f"{len(played.events)} of {len(schedule.events)} events had an effect"
     if played.invariant:
         print(f"{path}: broken: {played.detail} ({done})", file=sys.stderr)
         return 1
@@ -169,11 +169,16 @@ def _parser() -> argparse.ArgumentParser:
     what.add_argument("--seeds", type=count, default=100, help="how many seeds to run (100)")
     what.add_argument("--seed", type=int, help="run this one seed and print its trace's hash")
     what.add_argument("--replay", type=Path, help="replay a saved schedule instead of seeds")
-    parser.add_argument("--first", type=int, default=1, help="the first of the seeds (1)")
+    parser.add_argument("--first", type=int, default=1, help="the seed at which --seeds begins (1)")
     parser.add_argument(
-        "--seconds", type=_seconds, default=10.0, help="fault phase of each, virtual seconds (10)"
+        "--seconds",
+        type=_seconds,
+        default=10.0,
+        help="how many virtual seconds of faults each seed runs (10)",
     )
-    parser.add_argument("--processes", type=count, help="how many to use (one per core)")
+    parser.add_argument(
+        "--processes", type=count, help="how many processes run seeds (one per core)"
+    )
     parser.add_argument(
         "--state",
         type=Path,
@@ -193,7 +198,7 @@ def _parser() -> argparse.ArgumentParser:
 def _seconds(text: str) -> float:
     number = float(text)
     if not 0 < number < MONTH_S:
-        raise argparse.ArgumentTypeError(f"{text}: more than 0, less than {MONTH_S}")
+        raise argparse.ArgumentTypeError(f"{text}: more than 0 and less than {MONTH_S} is required")
     return number
 
 

@@ -29,7 +29,7 @@ def count(text: str) -> int:
     """Parse a number of at least 1, because an empty run would pass and prove nothing."""
     number = int(text)
     if number < 1:
-        raise argparse.ArgumentTypeError(f"{text}: at least 1")
+        raise argparse.ArgumentTypeError(f"{text}: at least 1 is required")
     return number
 
 
@@ -47,9 +47,9 @@ def arguments(options: SimOptions) -> list[str]:
 
 def add_to(parser: argparse.ArgumentParser) -> None:
     """Add an argument for every option to `parser`."""
-    group = parser.add_argument_group("with --seed, instead of what the seed draws")
+    group = parser.add_argument_group("options that override what --seed draws")
     for name in NAMES:
-        told = f"of {', '.join(ALL_FAULTS)}; or {NONE}" if name == "faults" else None
+        told = f"any of {', '.join(ALL_FAULTS)}; or {NONE}" if name == "faults" else None
         example = _example(getattr(SimOptions(seed=0), name))
         group.add_argument(_argument(name), metavar=example, help=told)
 
