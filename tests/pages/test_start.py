@@ -10,9 +10,12 @@ import pytest
 from tests.live.waiting import wait_for
 from tests.pages.cluster import DESK, checkout
 from tests.pages.machines import open_site
-from tests.pages.reader import SOON_S, reading
+from tests.pages.reader import SOON_S, block_of, follow, reading
 
 pytestmark = [pytest.mark.live, pytest.mark.soak]
+
+FAILOVER = ("kafka.kill_leader", "pytest -q test_failover.py")
+"""These texts identify the README's blocks with the test file and with the command that runs it."""
 
 
 def test_install(tmp_path):
@@ -52,6 +55,17 @@ def test_readme(site):
         assert "1000" in page.follow("quorate consume").split()
         page.follow("quorate sql")
         cluster.interrupt()
+        page.take("pip install")  # This machine has no package index; `test_install` runs pip.
+        for text in FAILOVER:
+            page.take(text)
+
+
+def test_the_failover_test_of_the_readme(site):
+    """It runs outside the checkout, as in a reader's project, so our pytest settings do not
+    apply."""
+    machine = site.machine(DESK)
+    for text in FAILOVER:
+        follow(block_of("../README.md", text), machine)
 
 
 @pytest.mark.guard
