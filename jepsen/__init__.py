@@ -1,4 +1,5 @@
-"""A partition-tolerance test suite: does a system keep its guarantees under faults?
+"""A test suite in the style of Jepsen, which checks that a system keeps its guarantees under
+faults.
 
     quorate jepsen run --system etcd --workload append --time-limit 30
 
@@ -7,21 +8,24 @@ reads all data again, and checks the history of the clients. Start reading at `r
 
 - `workloads`: the operations of the clients, and the checker for their history.
 - `clients`: how each kind of system executes these operations.
-- `workers`: the life of a client during a run.
+- `workers`: the loop that drives a client during a run.
 - `systems`: how to start, kill and stop the systems under test.
-- `adapter`: the public names for adapters of other systems; `options` has their options,
-  and `user_errors` words their mistakes.
+- `adapter`: the public names for adapters of other systems. `options` declares their options,
+  `plugins` imports them, and `user_errors` explains their mistakes.
 - `hosts`: the machine of a node, and its processes. `remote`: nodes on other machines, over SSH.
 - `links`: network links between nodes and to clients, which can be cut and slowed.
 - `faults`: the faults, and their schedule.
-- `live`: runs with real processes.
+- `live`: runs with real processes. `checker_process` checks their history while they last.
 - `simulated`: the same workloads and checkers on brokers with a virtual network, clock and disk.
 - `disks`, `mutants`: quorate on failing disks, and with deliberate bugs that have to be detected.
-  `mutant_matrix` measures how fast they are.
+  `mutant_matrix` measures how fast they are detected.
 - `presets`: options that reproduce published findings.
+- `analysis`: checks a history file, which another program may have written.
 - `reports`: HTML pages about a run. `report_server` shows those of all stored runs.
 - `histories`: the operations of a run, and their file formats.
-- `checkers`: find anomalies in a history. Pure, and fast enough for hours of history.
+- `checkers`: find anomalies in a history. They are pure, and fast enough for hours of history.
+  `garbage_collection` pauses Python's collector for such work.
+- `pytest_plugin`: the fixture `metadata_store`.
 
 Rules:
 

@@ -1,11 +1,11 @@
-"""All that the adapter of a system needs. These names are public, and stay.
+"""The public, stable names for writing an adapter, which lets the suite test another system.
 
     from jepsen.adapter import Failed, Option, Processes, Register, Unknown
 
 - A system is a subclass of `Processes`, or implements `System`. `Option` declares its options.
 - A client implements `Client`. It raises `Failed` or `Unknown`. For a key-value store, it is enough
-  to implement `Keys`: `KEY_VALUE_CLIENTS` has the clients on top of it by their kinds.
-  `KafkaClients` makes those for a broker with Kafka's protocol.
+  to implement `Keys`: `KEY_VALUE_CLIENTS` maps each kind of client to a class that builds on
+  `Keys`. `KafkaClients` creates the clients for a broker with Kafka's protocol.
 - A workload implements `Workload`: it gets a history of `Op`, and returns a `Verdict`. `Expects`
   declares what must have happened in a valid run.
 """

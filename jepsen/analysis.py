@@ -1,4 +1,4 @@
-"""Checks a history in a file, which may be another program's, and stores its report."""
+"""Checks a history file, which another program may have written, and stores a report on it."""
 
 from __future__ import annotations
 
@@ -20,11 +20,11 @@ from jepsen.reports.report import report
 from jepsen.workloads import WORKLOADS, judging
 
 SYSTEM: Final = "analyzed"
-"""Stands for the system in the results of a file."""
+"""The results of an analyzed file have this in place of the name of a system."""
 
 
 class AnalysisOptions(NamedTuple):
-    """What a history does not say."""
+    """The options of `quorate jepsen analyze`: what a check must know besides the history."""
 
     workload: str
     model: str | None = None
@@ -34,14 +34,15 @@ class AnalysisOptions(NamedTuple):
 
 
 class Checker(NamedTuple):
-    """A workload that only other programs run."""
+    """A checker for a workload that this suite cannot run, but whose histories it can analyze."""
 
     checks: str
     judge: Callable[[Iterable[Op], AnalysisOptions], Verdict]
 
 
 def _is_keyed(history: Iterable[Op]) -> bool:
-    """Whether all values are `[key, value]`, as in our runs and with `jepsen.independent`."""
+    """Return whether all values are `[key, value]`, as in our runs and with
+    `jepsen.independent`."""
     return all(
         isinstance(op.value, list)
         and len(op.value) == 2
@@ -61,7 +62,7 @@ def _mutex(history: Iterable[Op], options: AnalysisOptions) -> Verdict:
 
 
 def _set(history: Iterable[Op], options: AnalysisOptions) -> Verdict:
-    """Elements may be lists."""
+    """Check the history of a set. Lists and maps among its elements are compared as JSON text."""
 
     def element(value: Any) -> Any:
         return json.dumps(value) if isinstance(value, list | dict) else value
@@ -85,7 +86,7 @@ CHECKERS: Final = {
     "mutex": Checker("the lock is linearizable", _mutex),
     "set-full": Checker("no element is lost", _set),
 }
-"""By the names that Jepsen, Knossos and elle-cli use."""
+"""The keys are the names that Jepsen, Knossos and elle-cli use for these checkers."""
 ALIASES: Final = {"list-append": "append"}
 NAMES: Final[dict[str, Any]] = PluginTable({**WORKLOADS, **ALIASES, **CHECKERS})
 WITH_INITIAL: Final = ("register", "cas-register", "multi-register")
@@ -106,7 +107,8 @@ def check_model(workload: str, model: str | None) -> None:
 
 
 def judge(found: Completed, options: AnalysisOptions) -> Verdict:
-    """Check a history. Raises ValueError if it cannot be one of the workload."""
+    """Check a history that was read from a file. Raise ValueError if it does not fit the
+    workload."""
     history, name = found.judged(), ALIASES.get(options.workload, options.workload)
     checker = CHECKERS.get(name)
     if name == "register" and (options.initial is not None or not _is_keyed(history)):
@@ -119,7 +121,7 @@ def judge(found: Completed, options: AnalysisOptions) -> Verdict:
 
 
 class _Judged:
-    """A checker with its options, in the place of a workload."""
+    """Binds a checker to its options, so that it can be passed where a workload is expected."""
 
     def __init__(self, checker: Checker, options: AnalysisOptions) -> None:
         self.checks = checker.checks

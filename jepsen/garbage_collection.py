@@ -11,8 +11,8 @@ from contextlib import contextmanager
 def gc_disabled() -> Iterator[None]:
     """Disable the collector of reference cycles for a block, or for a function as its decorator.
 
-    It is for code that creates millions of lists and no cycles. The collector scans all of them
-    again and again, which took most of the time.
+    Use this for code that creates millions of lists and no cycles. The collector would scan all of
+    them again and again, and take most of the time.
     """
     was_enabled = gc.isenabled()
     gc.disable()

@@ -1,4 +1,4 @@
-"""Measures how fast each mutant is detected: in seeds of simulations, or seconds of live runs."""
+"""Measures how fast the suite detects each mutant (a deliberate bug), in seeds or in seconds."""
 
 from __future__ import annotations
 
@@ -24,33 +24,37 @@ TIME_LIMIT_S: Final = 60.0
 
 
 class Attempt(NamedTuple):
-    """One of several attempts at a trial."""
+    """One attempt to detect the mutant of a trial, beginning with this seed."""
 
     trial: Trial
     seed: int
     store: Path
-    """Directory for live runs."""
+    """Live runs create their directories here."""
 
 
 class Caught(NamedTuple):
-    """The result of an attempt."""
+    """How soon an attempt detected its mutant, and by which anomalies."""
 
     after: float
-    """Seeds or seconds until the detection; infinite if the mutant survived."""
+    """The number of seeds (simulated) or seconds (live) until detection; infinite if there was
+    none."""
     by: Sequence[str] = ()
 
 
 class MatrixRow(NamedTuple):
-    """A row of the matrix."""
+    """The summary of all attempts at one trial, with the median of their `Caught.after`."""
 
     trial: Trial
     median: float
     by: Sequence[str]
-    """Anomalies, the most frequent ones first."""
+    """The names of the anomalies that exposed the mutant, the most frequent first."""
 
 
 def matrix(trials: Sequence[Trial], times: int, store: Path) -> Iterator[MatrixRow]:
-    """Run all attempts one by one, because live runs would disturb each other."""
+    """Attempt each trial `times` times, and yield a row for each trial.
+
+    The attempts run one at a time, because live runs would disturb each other.
+    """
     attempts = [Attempt(each, 1 + n * SEEDS_MAX, store) for each in trials for n in range(times)]
     # a mutant cannot be removed from its process
     with launcher.pool(1, tasks_max=1) as pool:
@@ -68,7 +72,8 @@ def row(trial: Trial, found: Sequence[Caught]) -> MatrixRow:
 
 
 def make(attempt: Attempt) -> Caught:
-    """Make an attempt. This changes quorate in the current process."""
+    """Try to detect the trial's mutant. A simulated trial patches quorate in this process for
+    good."""
     return _run(attempt) if attempt.trial.level == "live" else _simulate(attempt)
 
 

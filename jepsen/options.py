@@ -16,13 +16,14 @@ _KINDS: Final = {int: "a whole number", float: "a number", bool: "true or false"
 
 
 class Option(Generic[V]):
-    """A class attribute of an adapter that the command line can set:
+    """Declares an option of an adapter, as a class attribute that the command line can set.
 
         replicas = Option(3, "copies of each key")
 
-    `self.replicas` is then the value, of the default's type, already in `__init__`. On the command
-    line, `-` stands for `_`. A `secret` value is not recorded with the run. `name` is the name on
-    the command line, if that of the attribute is taken.
+    `self.replicas` then has the option's value, already in `__init__`. The value has the type of
+    the default. On the command line, `-` stands for `_`. A `secret` value is not recorded with the
+    run. `name` gives the option another name on the command line, for cases where the attribute
+    cannot have that name.
     """
 
     def __init__(
@@ -46,7 +47,8 @@ class Option(Generic[V]):
         return self.default
 
     def parse(self, text: str) -> V:
-        """Raises ValueError with what was expected."""
+        """Convert text from the command line. Raise ValueError, whose text says what was
+        expected."""
         kind: Any = type(self.default)
         read: Any = (lambda word: _BOOLEANS[word.lower()]) if kind is bool else kind
         try:
@@ -61,19 +63,19 @@ class Option(Generic[V]):
 
 
 def declared(adapter: type) -> dict[str, Option[Any]]:
-    """The options by their names on the command line."""
+    """Return the options that an adapter declares, keyed by their names on the command line."""
     return {name: option for name, (_, option) in _attributes(adapter).items()}
 
 
 def _attributes(adapter: type) -> dict[str, tuple[str, Option[Any]]]:
-    """The same with the names of their attributes."""
+    """Map each option's name on the command line to its attribute name and its declaration."""
     found = {name: it for base in reversed(adapter.__mro__) for name, it in vars(base).items()}
     options = ((name, it) for name, it in found.items() if isinstance(it, Option))
     return {it.name or name.replace("_", "-"): (name, it) for name, it in options}
 
 
 def described(adapter: type) -> str:
-    """The options with their defaults, for a message."""
+    """Return a sentence that lists the adapter's options and their defaults, for error messages."""
     parts = [
         f"{name}={HIDDEN if it.secret else it.default}" + (f" ({it.help})" if it.help else "")
         for name, it in declared(adapter).items()
@@ -96,7 +98,10 @@ def _values(adapter: type, given: Mapping[str, str]) -> dict[str, Any]:
 
 
 def configured(adapter: type[T], given: Mapping[str, str]) -> type[T]:
-    """A subclass whose options have the given values. Raises Unsuitable."""
+    """Return a subclass of the adapter whose options have the given values.
+
+    Raise Unsuitable if an option is unknown or its value is invalid.
+    """
     if not given:
         return adapter
     attributes = _attributes(adapter)
@@ -105,7 +110,10 @@ def configured(adapter: type[T], given: Mapping[str, str]) -> type[T]:
 
 
 def recorded(adapter: type, given: Mapping[str, str]) -> dict[str, Any]:
-    """The values of all options, without secrets. Raises Unsuitable."""
+    """Return the values of the options to store with a run, with secrets masked or left out.
+
+    Raise Unsuitable if an option is unknown or its value is invalid.
+    """
     options = declared(adapter)
     return {
         name: HIDDEN if options[name].secret else value

@@ -1,4 +1,4 @@
-"""Systems and workloads by name: built-in ones, and others as `module:attribute`."""
+"""Looks up systems and workloads by name, and imports a user's own from `module:attribute`."""
 
 from __future__ import annotations
 
@@ -18,7 +18,8 @@ PROJECT = "_working_directory"
 
 
 def _import(module: str, here: str) -> ModuleType:
-    """The user's module is meant, even if one of ours or a library has its name."""
+    """Import a module, preferring the one in the directory `here` to an installed one of that
+    name."""
     top = module.partition(".")[0]
     users = PathFinder.find_spec(top, [here])
     if (
@@ -32,7 +33,7 @@ def _import(module: str, here: str) -> ModuleType:
 
 
 def _reason(error: BaseException, module: str) -> str:
-    """Why a module could not be imported, with the place in it."""
+    """Describe why a module could not be imported, with the line in it that raised the error."""
     said = f"{type(error).__name__}: {error}"
     if isinstance(error, SyntaxError):
         return said

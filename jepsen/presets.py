@@ -11,7 +11,10 @@ from typing import Any, Final, NamedTuple
 
 
 class Preset(NamedTuple):
-    """A finding, its source, and the options by the names of the command's parameters."""
+    """A published finding, its URL, and the options of `quorate jepsen run` that reproduce it.
+
+    The keys of `options` are the names of the command's Python parameters.
+    """
 
     finding: str
     published: str

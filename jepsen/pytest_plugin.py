@@ -18,8 +18,11 @@ if TYPE_CHECKING:
 
 @pytest.fixture
 def metadata_store(tmp_path_factory: pytest.TempPathFactory) -> Iterator[StoreCluster]:
-    """A new store of three members at `addresses`, which can `expire` a lease, `cut_off` a member,
-    `cut_off_clients` and `change_leader`."""
+    """Start a new key-value store of three members, which listen at `addresses`.
+
+    A test injects faults with the methods `expire` (a lease), `cut_off` (a member),
+    `cut_off_clients` and `change_leader`.
+    """
     import_module("quorate.suite")  # Its error names a module of the project that hides ours.
     from jepsen.live.fixture_store import store_cluster
 

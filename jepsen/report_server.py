@@ -29,7 +29,7 @@ TYPES: Final = {".html": "text/html", **dict.fromkeys(TEXTS, TEXT)}
 
 
 def index(store: Path) -> bytes:
-    """The list of all runs, the newest first."""
+    """Render the HTML page that lists all runs in the directory `store`, the newest first."""
     rows = [_row(store, directory) for directory in reversed(list(runs.runs(store)))]
     return page(
         "Runs",
@@ -64,7 +64,8 @@ def _links(path: str, *, has_history: bool) -> Iterator[Element | str]:
 
 
 class ReportServer(ThreadingHTTPServer):
-    """Serves the files of a store, with a limit on the number of clients and on their time."""
+    """An HTTP server for a directory of runs. It limits the number of clients and each request's
+    time."""
 
     clients_max = 32
     limit_s = 60.0
@@ -106,7 +107,8 @@ class _Handler(SimpleHTTPRequestHandler):
     """Serves files, and creates the list of runs and missing reports on request."""
 
     def send_head(self) -> Any:
-        """Check the resolved path, because links may lead outside the store."""
+        """Begin the response. Symbolic links are resolved first, so that none leads outside the
+        store."""
         store = Path(self.directory)
         try:
             path = Path(self.translate_path(self.path)).resolve()
@@ -133,7 +135,8 @@ class _Handler(SimpleHTTPRequestHandler):
         return BytesIO(document)
 
     def end_headers(self) -> None:
-        """Browsers must not run scripts that a system under test has written."""
+        """Add headers that keep browsers from running scripts that a system under test has
+        written."""
         self.send_header("Content-Security-Policy", POLICY)
         self.send_header("X-Content-Type-Options", "nosniff")
         super().end_headers()

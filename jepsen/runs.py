@@ -1,4 +1,8 @@
-"""Runs and their directories: `store/quorate-queue/TIME/` has the history, the verdict and logs."""
+"""Carries out a live run from start to report, and manages the directories of runs.
+
+A run's directory, such as `store/quorate-queue/TIME/`, holds its history, its verdict and the
+nodes' logs. A *figure* is a named statistic or remark in a verdict.
+"""
 
 from __future__ import annotations
 
@@ -50,7 +54,8 @@ NO_FAULT: Final = doubts.NO_FAULT
 NO_EFFECT: Final = doubts.NO_EFFECT
 NO_EFFECT_SEEN: Final = doubts.NO_EFFECT_SEEN
 ADMINISTRATION: Final = "administration"
-"""Counts, by kind, what the simulation's operators did that was accepted and had work to do."""
+"""This figure counts, by kind, the simulated operators' requests that were accepted and had work to
+do."""
 LEFT_BEHIND: Final = "left behind"
 OF_THE_RUN: Final = (
     LEFT_BEHIND,
@@ -64,12 +69,12 @@ OF_THE_RUN: Final = (
     TIERING,
     ADMINISTRATION,
 )
-"""Figures that no history shows."""
+"""Only the run itself can observe these figures, so a later check copies them from its results."""
 log = logging.getLogger(__name__)
 
 
 class RunOptions(NamedTuple):
-    """The options of a run."""
+    """Everything that defines a live run: the system, the workload, the faults and the machines."""
 
     system: str
     workload: str
@@ -80,27 +85,33 @@ class RunOptions(NamedTuple):
     mutants: Sequence[str] = ()
     """Names of deliberate bugs to add to the nodes."""
     consistency_model: str | None = None
-    """A name in `isolation.MODELS`; None is the workload's own."""
+    """A name in `isolation.MODELS`. With None, the workload checks its default model."""
     system_options: Mapping[str, str] = MappingProxyType({})
-    """See `jepsen.options`."""
+    """The unparsed values of the adapter's own options, by name (see `jepsen.options`)."""
     ssh: Ssh | None = None
-    """The machines of the nodes; None if they run here."""
+    """How to reach the machines of the nodes; None if the nodes run on this machine."""
     client_security: ClientSecurity | None = None
-    """For brokers that the suite does not configure."""
+    """How clients authenticate and encrypt, for brokers that the suite does not configure
+    itself."""
 
 
 def adapter_of(system: str, system_options: Mapping[str, str]) -> type[System]:
-    """The class of a system, with the values of its options. Raises Unsuitable."""
+    """Return the system's adapter class with these options set. Raise Unsuitable if one is
+    invalid."""
     return configured(SYSTEMS[system], system_options)
 
 
 def node_count(adapter: type[System], asked: int | None) -> int:
-    """See `System`."""
+    """Return how many nodes to run. An adapter with its own `node_count` may overrule the user."""
     return adapter.node_count(asked) if hasattr(adapter, "node_count") else asked or NODES
 
 
 def promised_model(adapter: type[System], workload: str) -> str | None:
-    """The consistency model that the system promises for a workload. Raises Unsuitable."""
+    """Return the consistency model that the system promises for a workload, or None if it names
+    none.
+
+    Raise Unsuitable if the adapter names an unknown model.
+    """
     promised = getattr(adapter, "promised_model", lambda kind: None)
     model: str | None = promised(_kind_needed_by(workload))
     if model is not None and model not in MODELS:
@@ -113,21 +124,28 @@ def _kind_needed_by(workload: str) -> str:
 
 
 def _kinds_of(system: str) -> frozenset[str]:
-    """One kind may be given as a text, in which `in` would find the names of other kinds."""
+    """Return the kinds of clients that a system supports.
+
+    An adapter may give a single kind as a string. That is wrapped, because `in` would match
+    substrings.
+    """
     check_system(system, SYSTEMS[system])
     kinds: Iterable[str] = SYSTEMS[system].kinds
     return frozenset([kinds] if isinstance(kinds, str) else kinds)
 
 
 def workloads_of(system: str) -> list[str]:
-    """The workloads for which the system has clients, its `default_workload` first."""
+    """List the workloads for which the system has clients, its `default_workload` first."""
     kinds, first = _kinds_of(system), getattr(SYSTEMS[system], "default_workload", None)
     names = [name for name, workload in WORKLOADS.items() if workload().client in kinds]
     return sorted(names, key=lambda name: name != first)
 
 
 def new_directory(store: Path, options: RunOptions) -> Path:
-    """Create the directory of a new run, and link `latest` to it. Raises Unsuitable."""
+    """Create the directory of a new run, and link `latest` to it.
+
+    Raise Unsuitable if the system does not support the workload or the mutants.
+    """
     if _kind_needed_by(options.workload) not in _kinds_of(options.system):
         raise Unsuitable(_mismatch(options.system, options.workload))
     if options.mutants and not issubclass(SYSTEMS[options.system], QuorateNodes):
@@ -137,7 +155,7 @@ def new_directory(store: Path, options: RunOptions) -> Path:
 
 
 def _mismatch(system: str, workload: str) -> str:
-    """An error message that lists compatible systems and workloads."""
+    """Word the error for an unsupported workload, listing compatible systems and workloads."""
     parts = [f"{system} does not support the workload {workload}."]
     if able := [name for name in SYSTEMS if workload in workloads_of(name)]:
         parts.append(f"It runs with --system {' or '.join(able)}.")
@@ -158,10 +176,12 @@ def directory_in(store: Path, name: str, *, is_latest: bool = True) -> Path:
 
 
 def make(options: RunOptions, directory: Path, watch: Watch) -> Verdict:
-    """Start the system, run the workload, stop the system, check the history, write the report.
+    """Start the system, run the workload, stop the system, check the history, and write the report.
 
-    Raises Unsuitable.
+    Raise Unsuitable if the run is not possible, or if a user's adapter or workload has a mistake.
     """
+    # Results without a verdict come first, so that even a run that is killed is listed, as
+    # unfinished.
     write_results(directory, options, None)
     users = SYSTEMS[options.system], WORKLOADS[options.workload]
     try:
@@ -203,12 +223,12 @@ def _links(options: RunOptions) -> AbstractContextManager[Links]:
 
 
 def _refusal(adapter: type[System], fault: str) -> str:
-    """See `System`."""
+    """Return the adapter's reason for refusing a fault, or "" if it has none."""
     return adapter.refuses(fault.partition(":")[0]) if hasattr(adapter, "refuses") else ""
 
 
 def _doubt_faults(verdict: Verdict, faults: Sequence[str]) -> None:
-    """Make the verdict of a run with these faults unknown, if its figures give a reason."""
+    """Make the verdict unknown if its figures show that the faults have tested too little."""
     figures = verdict.figures
     effects = {row["had_effect"] for row in figures.get(evidence.EFFECTS, ())}
     if faults and set(faults) <= set(figures.get(doubts.NOT_INJECTABLE, ())):
@@ -229,7 +249,8 @@ def _forget_disks(directory: Path) -> None:
 
 
 def write_report(directory: Path) -> None:
-    """Errors are logged only, so that they do not hide the verdict."""
+    """Write the run's HTML report. A failure is only logged, so that it does not hide the
+    verdict."""
     try:
         (directory / REPORT).write_bytes(draw(directory))
     except Exception:
@@ -237,7 +258,8 @@ def write_report(directory: Path) -> None:
 
 
 def draw(directory: Path) -> bytes:
-    """The HTML report of a run, even of an unfinished one. Raises Unsuitable."""
+    """Render the HTML report of a run, even an unfinished one. Raise Unsuitable if it has no
+    results."""
     history = directory / HISTORY
     return report(read_results(directory), files.Recording(history) if history.exists() else ())
 
@@ -245,7 +267,10 @@ def draw(directory: Path) -> bytes:
 def injectable(
     plan: LivePlan, system: System, workload: Workload
 ) -> tuple[LivePlan, dict[str, str]]:
-    """The plan with the faults that the system supports, and the reasons against the others."""
+    """Prepare the system for the planned faults, and drop those that cannot be injected.
+
+    Return the reduced plan, and the reason for each dropped fault.
+    """
     reasons = {name: _refusal(type(system), name) or prepare(name, system) for name in plan.faults}
     if getattr(workload, "needs_all_nodes", False):
         for name in crashes.FOR_EVER.intersection(reasons):
@@ -259,8 +284,11 @@ def injectable(
 def _run(
     options: RunOptions, directory: Path, links: Links, watch: Watch
 ) -> tuple[dict[str, str], dict[str, Any], list[int]]:
-    """Run the workload. Returns the faults that could not be injected, with the reasons; the
-    figures of the others' effects, and of tiering; and the node of each process."""
+    """Start the system, run the workload, and stop the system.
+
+    Return the faults that could not be injected, with the reasons; the figures on the effects of
+    the other faults and on tiering; and the node that each client process used.
+    """
     workload = WORKLOADS[options.workload]()
     adapter = adapter_of(options.system, options.system_options)
     system = adapter(directory, links, range(1, options.nodes + 1))
@@ -294,9 +322,9 @@ def _run(
 
 
 def history_of(path: Path) -> Iterable[Op]:
-    """The history in a run's directory or in a file, read again by each loop.
+    """Open the history in a run's directory or in a file. Each iteration reads the file again.
 
-    Raises ValueError if the file is invalid.
+    Raise ValueError if the file is invalid.
     """
     return files.read(path / HISTORY if path.is_dir() else path)
 
@@ -307,7 +335,8 @@ def judge(history: Iterable[Op], workload: str, model: str | None = None) -> Ver
 
 
 def add_stored(verdict: Verdict, results: dict[str, Any]) -> None:
-    """Add to the verdict of a run's history what only the run itself has seen."""
+    """Add to a fresh verdict the figures and doubts from the stored results that no history
+    shows."""
     if not results["ended"]:
         verdict.doubt(CUT)
         return
@@ -328,7 +357,7 @@ def write_results(
     reason: str | None = None,
     client_nodes: Sequence[int] = (),
 ) -> None:
-    """Write the results; without a verdict, the run is unfinished, or failed for this `reason`."""
+    """Write `results.json`. A run without a verdict is unfinished, or has failed for `reason`."""
     found = None if verdict is None else asdict(verdict)
     document = {
         "system": options.system,
@@ -350,7 +379,8 @@ def write_results(
 
 
 def read_results(directory: Path) -> dict[str, Any]:
-    """Read the results written by `write_results`. Raises Unsuitable."""
+    """Read the results that `write_results` wrote. Raise Unsuitable if they are missing or
+    invalid."""
     try:
         document = read_json(directory / RESULTS, REPORT_KIND)
         if isinstance(document, dict) and document.keys() >= NEEDED:
@@ -361,6 +391,6 @@ def read_results(directory: Path) -> dict[str, Any]:
 
 
 def runs(store: Path) -> Iterator[Path]:
-    """The directories of all runs, the oldest first."""
+    """Iterate over the directories of all stored runs, the oldest first."""
     found = [path.parent for path in store.glob(f"*/*/{RESULTS}") if not path.parent.is_symlink()]
     return iter(sorted(found, key=lambda path: path.name))

@@ -1,4 +1,4 @@
-"""Turns the mistakes of a user's adapter or workload into sentences."""
+"""Validates a user's adapter or workload, and explains its mistakes in plain error messages."""
 
 from __future__ import annotations
 
@@ -36,7 +36,8 @@ def check_system(name: str, system: type) -> None:
 
 
 def failover_of(system: object) -> float | None:
-    """The failover time that an adapter states. Raises Unsuitable."""
+    """Return the adapter's `failover_s`, or None if it has none. Raise Unsuitable if it is
+    invalid."""
     seconds = getattr(system, "failover_s", None)
     if seconds is None:
         return None
@@ -47,7 +48,7 @@ def failover_of(system: object) -> float | None:
 
 
 def leader_of(system: System) -> int | None:
-    """The leader that an adapter names. Raises Unsuitable."""
+    """Ask the adapter for the leader. Raise Unsuitable if the answer is neither a node nor None."""
     leader = system.leader()
     if leader is not None and leader not in system.nodes:
         said = f"which is not one of the nodes {', '.join(map(str, system.nodes))}, nor None"
@@ -71,8 +72,11 @@ def new_workload(name: str, create: Callable[[], Workload]) -> Workload:
 
 
 def _check_expects(name: str, declared: object) -> None:
-    """Workloads that are older than `Expects` may use the name for something else. So only what is
-    plainly meant as a declaration is refused."""
+    """Raise Unsuitable if a workload's `expects` is a malformed declaration.
+
+    Workloads that are older than `Expects` may use the name for something else. So a value that
+    does not resemble a declaration only causes a warning.
+    """
     if declared is None or isinstance(declared, Expects):
         return
     said = f"the `expects` of {name} is {declared!r:.80}, not an `Expects(writes=[...], ...)`"
@@ -84,7 +88,7 @@ def _check_expects(name: str, declared: object) -> None:
 
 
 def check_client(client: object) -> None:
-    """Raise Unsuitable unless this has the methods of a client."""
+    """Raise Unsuitable unless the object that an adapter returned has `invoke` and `close`."""
     for method in ("invoke(f, value)", "close()"):
         if not hasattr(client, method.partition("(")[0]):
             what = "None" if client is None else f"a {type(client).__name__}"
@@ -112,8 +116,11 @@ def _came(f: str, value: Any, result: Any) -> str:
 
 @contextmanager
 def explained(classes: Iterable[Any], directory: Path) -> Iterator[None]:
-    """An exception that has passed through the module of one of these classes leaves the block as
-    Unsuitable, with its place there. Built-in classes do not count: their errors are our bugs."""
+    """Turn an exception from a user's code into Unsuitable, which names the file and the line.
+
+    A user's code is any module that defines one of `classes`. The full traceback is saved in
+    `directory`. Built-in classes do not count: their errors are our bugs, and propagate unchanged.
+    """
     modules = (sys.modules.get(each.__module__) for each in classes)
     ours = Path(__file__).parent
     files = {Path(getattr(module, "__file__", None) or ours) for module in modules}

@@ -1,4 +1,5 @@
-"""The life of a client in a run, live or simulated: during faults, after the heal, last reads."""
+"""Drives a client through a live or simulated run: during faults, after the heal, and in final
+reads."""
 
 from __future__ import annotations
 
@@ -17,11 +18,12 @@ RECOVERY_S: Final = 40.0
 """If a client cannot write for this long after the heal, the system is stuck."""
 RETRY_S: Final = 0.05
 LAST_S: Final = 60.0
-"""Time limit for the last reads after the heal."""
+"""The final reads after the heal must finish within this many seconds."""
 
 
 class Awaited:
-    """What must still succeed after the last heal, before the clients may stop."""
+    """Tracks which operations must still succeed after the last heal, before the clients may
+    stop."""
 
     def __init__(self, expects: Expects) -> None:
         self._expects = expects
@@ -32,17 +34,20 @@ class Awaited:
         self.has_writes = False
 
     def is_write(self, f: str, value: Any) -> bool:
-        """In a workload without a known write, each operation stands for one."""
+        """Return whether an operation counts as a write. While no write is known, every operation
+        does."""
         is_known = self.has_writes or (self._expects is not UNDECLARED and self._expects.writes)
         return bool(self._expects.written(f, value)) or not is_known
 
     def may_be_last(self, f: str, value: Any) -> bool:
-        """A client stops after a write, but not after one that only prepares the others."""
+        """Return whether a client may stop after this operation: it is a write, and not just
+        setup."""
         is_setup = f in self._expects.setup and self._expects is not UNDECLARED
         return self.is_write(f, value) and not is_setup
 
     def note(self, op: Op, wanted: Invocation, *, is_healed: bool) -> None:
-        """Process the completion of an operation."""
+        """Record that the invocation `wanted` has completed as `op`. Only successes after the heal
+        count."""
         expects, keys = self._expects, self._expects.written(*wanted)
         self.has_writes |= bool(keys)
         if op.type == OK:
@@ -54,7 +59,11 @@ class Awaited:
             self._failed.add(op.f)
 
     def is_over(self) -> bool:
-        """Whether each key, and each operation that has ever failed, has succeeded since."""
+        """Return whether the system has shown that it is back.
+
+        That needs a success after the heal for each expected key, for each of the workload's
+        `needs`, and for each kind of read or write that has ever failed.
+        """
         return not self._keys and not self._needs and self._failed <= self._back
 
 
@@ -62,11 +71,11 @@ class RunContext(ABC):
     """The state that all workers of a run share: the workload, the clock and the history."""
 
     def __init__(self, workload: Workload, rate: float, note: Callable[[Op], object]) -> None:
-        """`rate`: operations per second of one client, if they completed immediately."""
+        """`rate` is the operations per second of one client, if each completed immediately."""
         self.workload = workload
         self.rate = rate
         self.healed = False
-        """All nodes are up, and there will be no more faults."""
+        """This is true once all nodes are up and no more faults will come."""
         self.recovery_s = RECOVERY_S
         self.expects = expects_of(workload)
         self.awaited = Awaited(self.expects)
@@ -76,11 +85,11 @@ class RunContext(ABC):
 
     @abstractmethod
     def now_ns(self) -> int:
-        """Nanoseconds since the beginning of the history."""
+        """Return the nanoseconds since the beginning of the history."""
 
     @abstractmethod
     async def pause(self, seconds: float) -> None:
-        """Sleep."""
+        """Sleep on the run's clock, which is virtual in a simulation."""
 
     async def rest(self, seconds: float) -> None:
         """Sleep between two operations of a client."""
@@ -91,11 +100,12 @@ class RunContext(ABC):
         """Create the client with this number, which replaces the previous one."""
 
     def is_stranded(self, number: int) -> bool:
-        """True if the client's node will never answer again."""
+        """Return whether the node that this client uses will never answer again."""
         return False
 
     def new_process(self) -> int:
-        """A new process number."""
+        """Allocate the next process number. In a history, a process is one client until it is
+        replaced."""
         self._processes += 1
         return self._processes - 1
 
@@ -124,7 +134,10 @@ class ClientWorker:
         self._client = self._context.new_client(self._number)
 
     async def work(self) -> bool:
-        """Work until everything is healed and the service is back. Returns False if it is not."""
+        """Run operations until the faults are healed and the system serves again.
+
+        Return False if the system does not recover within `recovery_s` after the heal.
+        """
         context = self._context
         while not context.healed:
             await self._do(self._next())
@@ -142,7 +155,8 @@ class ClientWorker:
         return False
 
     async def read_all(self) -> None:
-        """Read all data after the heal. At the time limit, the next read never completes."""
+        """Run the workload's final reads. At the time limit, record the next read as never
+        completed."""
         context = self._context
         give_up_ns = context.now_ns() + LAST_S * 1e9
         while (returned := context.workload.last(self._process)) is not None:
@@ -171,6 +185,8 @@ class ClientWorker:
         except Unknown as error:
             known = value if error.value is None else error.value
             context.record(INFO, process, (f, known), str(error))
+            # The operation may still take effect, and a process has only one operation open at a
+            # time. So a new process with a new client takes over.
             await self._client.close()
             self._begin()
         else:
@@ -184,7 +200,8 @@ class ClientWorker:
 
 
 def _invocation(method: str, returned: Any) -> Invocation:
-    """The operation that a method of a workload has returned. Raises Unsuitable."""
+    """Validate what a workload's `next` or `last` returned. Raise Unsuitable unless it is a
+    pair."""
     match returned:
         case f, value:
             return f, value

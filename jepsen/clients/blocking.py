@@ -1,4 +1,4 @@
-"""Runs clients that are coroutines over blocking sockets. So each one needs a thread."""
+"""Runs asynchronous clients over blocking sockets in live runs, where each one has a thread."""
 
 from __future__ import annotations
 
@@ -22,12 +22,12 @@ RESPONSE_BYTES_MAX: Final = 1 << 20
 
 
 def sockets(security: Security = NO_SECURITY) -> Network:
-    """The network of a client in live runs."""
+    """Create the `Network` of blocking sockets that a client uses in live runs."""
     return Sockets("jepsen", security, response_bytes_max=RESPONSE_BYTES_MAX)
 
 
 class BlockingClientAdapter:
-    """Makes a `Client` of an `AsyncClient` that uses `sockets`."""
+    """Wraps an `AsyncClient` whose network is `sockets()` as a blocking `Client`."""
 
     def __init__(self, client: AsyncClient) -> None:
         self._client = client
@@ -40,7 +40,7 @@ class BlockingClientAdapter:
 
 
 def ask(broker: Address, look: Work[T]) -> T | None:
-    """The result of `look` with a new client of this broker. None without one."""
+    """Call `look` with a new client of this broker, and return its result, or None if it fails."""
     try:
         with closing(new_client(sockets(), [broker], LOOK_S)) as client:
             return run(look(client))
@@ -49,7 +49,10 @@ def ask(broker: Address, look: Work[T]) -> T | None:
 
 
 def ask_any(brokers: Iterable[Address], work: Work[T]) -> T:
-    """The result of `work` with the first broker that responds. Raises Failed and Unknown."""
+    """Call `work` with a client of each broker in turn, and return the first result.
+
+    Raise Failed if a broker responds with an error code, and Unknown if none responds.
+    """
     reason = "no broker responds"
     for broker in brokers:
         try:

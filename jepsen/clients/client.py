@@ -1,4 +1,4 @@
-"""The interface of a client."""
+"""The interface of a workload's client, and the exceptions that report an operation's outcome."""
 
 from __future__ import annotations
 
@@ -13,7 +13,8 @@ class Unknown(Exception):
     """The operation may have had an effect, or may still have one."""
 
     def __init__(self, reason: str = "", value: Any = None) -> None:
-        """`value`: the part of the operation's value that is known."""
+        """`value` is whatever the client knows of the operation's result; the history records
+        it."""
         super().__init__(reason)
         self.value = value
 
@@ -23,27 +24,30 @@ class Unsuitable(Exception):
 
 
 class Client(Protocol):
-    """The client of one process in a run. After any exception except `Failed`, it is replaced."""
+    """Executes the operations of one process of a run. After raising Unknown, it is replaced."""
 
     def invoke(self, f: str, value: Any) -> Any:
         """Execute an operation within a few seconds, and return its value on completion."""
 
     def close(self) -> None:
-        """Called once, after the last operation."""
+        """Release the client's resources. The run calls this once, after the last operation."""
 
 
 class AsyncClient(Protocol):
-    """A `Client` with coroutines, which can also run on virtual time."""
+    """A `Client` whose methods are coroutines, so that it can also run in simulations."""
 
     async def invoke(self, f: str, value: Any) -> Any:
-        """Execute an operation. Raises Failed and Unknown."""
+        """Execute an operation and return its value. Raise Failed or Unknown if it does not
+        succeed."""
 
     async def close(self) -> None:
-        """Called once, after the last operation."""
+        """Release the client's resources. The run calls this once, after the last operation."""
 
 
 def number_in(data: bytes | str | None) -> int:
-    """The number that a record holds. A garbled record has -1, which no workload writes, so that
-    checkers report it."""
+    """Parse the decimal number in a record's key or value.
+
+    Return -1 for garbled data. No workload writes -1, so the checkers report it.
+    """
     is_whole = data and len(data) < 19 and data.isascii() and data.isdigit()
     return int(data) if data and is_whole else -1

@@ -48,17 +48,19 @@ CONFIGS: Final = {
     DELAY_TOPIC: _SMALL
     | {"delay.target.topic": TARGET, "delay.default.ms": str(DEFAULT_MS), "retention.ms": "200"},
 }
-"""In the order of their creation. The delay topic's retention is shorter than most delays."""
+"""The topics' settings, in the order of creation. The delay topic's retention is shorter than most
+delays."""
 TIMEOUT_S: Final = 1.0
 WAIT_MS: Final = 50
 OPEN_S: Final = 0.03
 """How long a transaction stays open after its write: records may become due meanwhile."""
 TRANSACTION_MS: Final = 2000
 _VERSIONS: Final = VERSIONS | {ApiKey.PRODUCE: 12, ApiKey.INIT_PRODUCER_ID: 4, ApiKey.END_TXN: 5}
-"""With these, partitions need not be added to a transaction, and each has an epoch of its own."""
+"""With these versions, partitions need not be added to a transaction, and each transaction has its
+own producer epoch."""
 _RETRY: Final = RetryPolicy(TIMEOUT_S, 0.02, frozenset([ErrorCode.CONCURRENT_TRANSACTIONS]))
-"""No batch is repeated that may have been written. Once its producer has expired, it would be in
-the delay topic twice, and rightly arrive twice."""
+"""A batch that may have been written is never retried. If its producer had expired meanwhile, the
+delay topic would hold it twice, and would rightly deliver it twice."""
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 _NO_PRODUCER: Final = (-1, -1)
 
@@ -70,7 +72,8 @@ async def create_topics(client: Client, replicas: int) -> None:
 
 
 class DelayClient:
-    """See `AsyncClient`. It reads with `read_uncommitted`."""
+    """An `AsyncClient` that writes to a delay topic, and reads its target with
+    `read_uncommitted`."""
 
     def __init__(
         self, network: Network, brokers: Sequence[Address], replicas: int, transactional_id: str
@@ -81,9 +84,9 @@ class DelayClient:
         self._replicas, self._transactional_id = replicas, transactional_id
         self._coordinator = CoordinatorDestination(transactional_id, KeyType.TRANSACTION)
         self._idempotent = self._transactional = _NO_PRODUCER
-        """The ids and epochs of the two producers."""
+        """The idempotent and the transactional producer each have a producer id and an epoch."""
         self._sequences = Counter[int]()
-        """Of the idempotent one, by key."""
+        """The idempotent producer's next sequence number for each key (partition)."""
 
     async def invoke(self, f: str, value: Any) -> Any:
         key = value[0]
@@ -108,7 +111,8 @@ class DelayClient:
         return value
 
     async def _connect(self, leader: LeaderDestination) -> None:
-        """If there is no topic, create it for the next operation."""
+        """Connect to a partition's leader. If its topic is missing, create it for the next
+        operation."""
         try:
             await self._client.connect(leader)
         except ClientError as error:
@@ -131,7 +135,8 @@ class DelayClient:
             self._transactional = got.producer_id, got.producer_epoch
 
     async def _write(self, key: int, producer: str, wanted: list[Any]) -> list[int]:
-        """Returns the first offset, the client's time and the leader's."""
+        """Write a batch to the delay topic. Return its first offset, the client's time and the
+        leader's."""
         if producer == PLAIN:
             return await self._produce(key, wanted, _NO_PRODUCER, -1)
         if producer == IDEMPOTENT:
@@ -204,7 +209,11 @@ class DelayClient:
 
 
 def _record(number: int, timing: str, ms: int, now: int) -> Record:
-    """Keys and headers vary with the number, and the value repeats them."""
+    """Build the delayed record for a number.
+
+    The key and headers vary with the number. The value repeats them, so that a reader can check
+    that they arrive intact.
+    """
     headers: list[tuple[str, bytes | None]] = [("other", b"%d" % number), ("other", None)]
     if timing == AT:
         iso = (_EPOCH + timedelta(milliseconds=now + ms)).isoformat(timespec="milliseconds")
@@ -220,7 +229,7 @@ def _value(number: int, record: Record) -> bytes:
 
 
 def _number(record: Record) -> int:
-    """-1 if the value has none."""
+    """Return the number at the start of a record's value, or -1 if there is none."""
     word = (record.value or b"").partition(b" ")[0]
     return number_in(word)
 

@@ -1,4 +1,4 @@
-"""etcd's keys, watches and lock, over the HTTP and JSON interface of its nodes."""
+"""Clients for etcd's keys, watches and lock, over the HTTP and JSON interface of its nodes."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ LOCK_TTL_S: Final = 2
 RENEWED_S: Final = 0.5
 """The time limit for renewing a lease."""
 _BROKEN: Final = (OSError, http.client.HTTPException, ValueError, KeyError)
-"""There is no usable response."""
+"""These exceptions mean that a request got no usable response."""
 
 
 def _text(encoded: str) -> str:
@@ -40,7 +40,7 @@ def _puts(values: Mapping[str, str]) -> list[Any]:
 
 
 class EtcdKeys:
-    """See `Keys`."""
+    """Implements `Keys` on one etcd node, and has the cluster operations that faults need."""
 
     def __init__(self, host: str, port: int, limit_s: float = TIMEOUT_S) -> None:
         self._address = host, port
@@ -71,6 +71,7 @@ class EtcdKeys:
 
     def get(self, keys: Sequence[str]) -> Found:
         wanted = [{"requestRange": {"key": _bytes(key)}} for key in keys]
+        # A read has no effect, so an unknown outcome counts as a failure.
         try:
             answers = self._ask({"success": wanted})["responses"]
         except Unknown as error:
@@ -87,7 +88,7 @@ class EtcdKeys:
         return bool(self._ask(request).get("succeeded", False))
 
     def leads(self) -> bool:
-        """True if the node considers itself the leader."""
+        """Return whether the node considers itself the leader; False if it does not respond."""
         try:
             status = self._status()
         except (Failed, Unknown):
@@ -100,14 +101,14 @@ class EtcdKeys:
         self._ask({"targetID": target}, "/v3/maintenance/transfer-leadership")
 
     def members(self) -> list[dict[str, Any]]:
-        """All members; those that have not joined yet have no name."""
+        """List the members of the etcd cluster. Those that have not joined yet have no name."""
         found: list[dict[str, Any]] = self._ask({"linearizable": True}, "/v3/cluster/member/list")[
             "members"
         ]
         return found
 
     def replace_member(self, peer_url: str) -> None:
-        """Remove the member with this URL for its peers, and add a new one with the same URL."""
+        """Remove the member with this peer URL, and add a new member with the same URL."""
         for member in self.members():
             if peer_url in member["peerURLs"]:
                 self._ask({"ID": member["ID"]}, "/v3/cluster/member/remove")
@@ -121,7 +122,7 @@ class EtcdKeys:
 
 
 class EtcdChanges(EtcdKeys):
-    """Changes of keys below a prefix, and watches for them."""
+    """Implements `Changing` on one etcd node: it writes and watches the keys below a prefix."""
 
     def change(self, values: Mapping[str, int]) -> int:
         puts = _puts({PREFIX + key: str(value) for key, value in values.items()})
@@ -135,7 +136,7 @@ class EtcdChanges(EtcdKeys):
 
 
 class _EtcdEvents:
-    """See `Watching`. All events of a revision arrive in one line."""
+    """Implements `Watching` on etcd's watch stream. All events of a revision arrive in one line."""
 
     def __init__(self, host: str, port: int, after: int) -> None:
         self.revision = after
@@ -171,10 +172,10 @@ class _EtcdEvents:
 
 
 class EtcdLock(EtcdKeys):
-    """See `Client`: etcd's own lock, for a process that relies on it.
+    """A `Client` that uses etcd's own lock, as a process that trusts the lock would.
 
     Like a command run by `etcdctl lock`, it renews its lease, and continues even if that fails. The
-    resource that the lock protects does not check a token.
+    resource that the lock protects does not check a fencing token.
     """
 
     def __init__(self, host: str, port: int) -> None:
@@ -196,14 +197,14 @@ class EtcdLock(EtcdKeys):
         return self._token
 
     def close(self) -> None:
-        """Revoke the lease, so that the next holder need not wait for its end."""
+        """Revoke the lease, so that the next holder need not wait for it to expire."""
         with suppress(Failed, Unknown):
             self._renewing._ask({"ID": self._lease}, "/v3/lease/revoke")
         super().close()
 
 
 def etcd_client(kind: str, host: str, port: int) -> Client:
-    """The client of a workload, for any server with etcd's API."""
+    """Create the client of this kind for any server with etcd's API."""
     if kind == "lock":
         return EtcdLock(host, port)
     if kind == "watch":

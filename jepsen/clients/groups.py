@@ -21,26 +21,31 @@ REFUSALS: Final = frozenset(
         ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
     ]
 )
-"""Errors that reject a commit. After any other error, the commit may still succeed."""
+"""These errors prove that an offset commit was rejected. After any other, it may still succeed."""
 
 
 def static_name(node: int, nodes: Sequence[int]) -> str | None:
-    """Clients that prefer the last node are static members."""
+    """Return the `group.instance.id` for a client of this node. Only the last node's clients have
+    one."""
     return f"static-{node}" if node == nodes[-1] else None
 
 
 class GroupClient:
-    """See `AsyncClient`. It commits as a member of the group, or `late`, as its former member."""
+    """An `AsyncClient` that commits offsets as a member of a consumer group.
+
+    The operation `late` commits with the identity from before the last join, as a zombie would.
+    """
 
     def __init__(self, group: WorkloadGroup, instance: str | None = None) -> None:
-        """`instance`: see `WorkloadMember`."""
+        """`instance` is the `group.instance.id` of a static member, or None for a dynamic one."""
         self._keys = list(group.partitions)
         self._member = WorkloadMember(group, instance)
         self._lives = [Identity(), Identity()]
-        """Its identities before and after its last join."""
+        """The member's identities before and after its last join."""
 
     async def invoke(self, f: str, value: Any) -> Any:
-        """`join`, `leave`, `commit` of `[key, offset]`, the same as `late`, and `fetch` of keys."""
+        """Execute `join`, `leave`, `commit` or `late` (both of `[key, offset]`), or `fetch` (of
+        keys)."""
         member = self._member
         try:
             if f == "join":
@@ -61,12 +66,12 @@ class GroupClient:
         return value
 
     async def _join(self) -> Any:
-        """Returns the generation, the member id and the assigned keys."""
+        """Join the group, and return the generation, the member id and the assigned keys."""
         keys = await self._member.join(self._keys)
         identity = self._member.identity
         self._lives = [self._lives[1], identity]
         return {**identity._asdict(), "instance": self._member.instance, "keys": keys}
 
     async def close(self) -> None:
-        """Close the connection without leaving: the group has to detect it."""
+        """Close the connection without leaving the group, so that the session has to time out."""
         self._member.close()

@@ -1,4 +1,4 @@
-"""Sends and polls with librdkafka, the most common client library."""
+"""A client that produces and consumes with librdkafka, the most common Kafka client library."""
 
 from __future__ import annotations
 
@@ -25,13 +25,15 @@ from confluent_kafka.admin import AdminClient, NewTopic
 from jepsen.clients.client import Failed, Unknown, Unsuitable, number_in
 
 SEND_S: Final = 5.0
-"""After this time, the outcome of a record is unknown."""
+"""A record that is not acknowledged within this many seconds has an unknown outcome."""
 POLL_S: Final = 0.1
 POLLED_MAX: Final = 500
 NAME: Final = "jepsen"
-"""What the names of topics and groups begin with, unless a cluster has other users too."""
+"""The names of topics and consumer groups begin with this, unless the cluster has other users
+too."""
 ONCE: Final = {"acks": 1, "enable.idempotence": False, "retries": 0}
-"""A producer that is content with the leader's copy."""
+"""With these settings, a producer waits only for the leader's acknowledgement, and never
+retries."""
 PARTITIONS: Final = 2
 """Partitions per topic: keys 0 and 1 are the partitions of the first topic."""
 REPLICAS_MAX: Final = 7
@@ -49,12 +51,12 @@ silent.propagate = False
 
 
 def place(key: int, name: str = NAME) -> tuple[str, int]:
-    """The topic and partition of a key."""
+    """Return the topic and partition that a workload's key stands for."""
     return f"{name}-{key // PARTITIONS}", key % PARTITIONS
 
 
 def key_at(topic: str, partition: int) -> int:
-    """The key of a partition."""
+    """Return the workload's key for a partition. This is the inverse of `place`."""
     return int(topic.rpartition("-")[2]) * PARTITIONS + partition
 
 
@@ -68,7 +70,8 @@ def create_topics(
     name: str = NAME,
     settings: Mapping[str, str] | None = None,
 ) -> None:
-    """Create the topics of all keys. Retries until the cluster accepts them."""
+    """Create the topics of all keys, with retries. Raise Unsuitable after `timeout_s` or a final
+    error."""
     ours: dict[str, Any] = {"bootstrap.servers": bootstrap, "logger": silent}
     admin = AdminClient({**(settings or {}), **ours})
     names = sorted({place(key, name)[0] for key in keys})
@@ -95,10 +98,14 @@ def _error(created: Future[None]) -> KafkaError | None:
 
 
 class KafkaClient:
-    """See `Client`. A new client reads each assigned partition from the beginning."""
+    """A `Client` with a librdkafka producer and consumer.
+
+    A new client reads each partition that `assign` gives it from the beginning.
+    """
 
     def __init__(self, bootstrap: str, name: str = NAME, **more: Mapping[str, Any]) -> None:
-        """`more`: additional settings of the `producer`, of the `consumer`, and `common` ones."""
+        """`more` has additional librdkafka settings, under the names `producer`, `consumer` and
+        `common`."""
         self._name = name
         settings: dict[str, Any] = {
             **more.get("common", {}),
@@ -129,9 +136,9 @@ class KafkaClient:
         }
         self._consumer = Consumer(self._settings)
         self._keys: list[int] = []
-        """The keys to read, unless a group assigns them."""
+        """The keys (partitions) to read while the consumer is not a member of a consumer group."""
         self._next: dict[int, int] = {}
-        """The next offset of each key."""
+        """The offset after the last record that was polled, for each key."""
         self._member = False
         self._moved: list[int] = []
         """Keys that the group has assigned or revoked since the last poll."""
@@ -154,7 +161,7 @@ class KafkaClient:
         return done
 
     def _copy(self, shift: int) -> list[Any]:
-        """Poll, copy the records of each key to another key, and commit."""
+        """Poll, produce each polled record of key K to key K + `shift`, and commit the offsets."""
         *before, polled = self._poll()
         moved = [part for part in before if part[0] == "rebalance"]  # earlier polls are not copied
         records = [(key + shift, value) for key, found in polled[1].items() for _, value in found]
@@ -172,9 +179,9 @@ class KafkaClient:
                 self._consumer.commit()
 
     def _send(self, records: Sequence[tuple[int, int]]) -> list[Any]:
-        """Send pairs of key and value."""
+        """Produce pairs of key and value together, and return a `send` with its offset for each."""
         offsets: dict[int, int | None] = {}
-        """By position in `records`."""
+        """The offsets of the acknowledged records, by their position in `records`."""
         errors: list[KafkaError] = []
 
         def ended(position: int, error: KafkaError | None, message: Message) -> None:
@@ -192,6 +199,7 @@ class KafkaClient:
         # A broker lost the producer's state. A callback after this error raises SystemError.
         except (KafkaException, SystemError) as refused:
             raise Unknown(str(refused.__cause__ or refused)) from refused
+        # The send has only failed for certain if none of its records ever left the client.
         never = [error for error in errors if error.code() in _NEVER_SENT]
         if never and len(never) == len(records):
             raise Failed(never[0].name())
@@ -223,7 +231,8 @@ class KafkaClient:
         self._moved += [key_at(each.topic, each.partition) for each in places]
 
     def _poll(self) -> list[Any]:
-        """Returns the records polled before and after a rebalance separately."""
+        """Poll the available records. A `rebalance` in the result separates those before and after
+        it."""
         found: list[Any] = []
         records: dict[int, list[list[int]]] = {}
         for number in range(POLLED_MAX):

@@ -13,14 +13,14 @@ from jepsen.checkers.answers import GARBLED, shown
 from jepsen.clients.client import Client, Failed
 
 ATTEMPTS: Final = 20
-"""Attempts of a transaction in case of conflicts."""
+"""A transaction that meets conflicts is attempted this many times."""
 
 Found = dict[str, tuple[str, int]]
-"""Values and revisions by key, without missing keys."""
+"""The result of a read maps each key to its value and revision. Missing keys are left out."""
 
 
 def _decoded(text: str) -> Any:
-    """Values are decoded before anything is written, so the operation has had no effect."""
+    """Parse a stored JSON value. Garbled text raises Failed, since nothing has been written yet."""
     try:
         return json.loads(text)
     except ValueError as error:
@@ -28,20 +28,28 @@ def _decoded(text: str) -> Any:
 
 
 class Keys(Protocol):
-    """A connection to one node. All methods may raise Failed and Unknown, and return soon."""
+    """A connection to one node of a key-value store, which an adapter implements.
+
+    All methods may raise Failed or Unknown, and must return soon.
+    """
 
     def get(self, keys: Sequence[str]) -> Found:
-        """Read all keys at one moment, with every write acknowledged before."""
+        """Read all keys from one snapshot, which includes every write that was acknowledged
+        before."""
 
     def put(self, values: Mapping[str, str], revisions: Mapping[str, int] | None = None) -> bool:
-        """Write all keys atomically. False: a key does not have the given revision (0: missing)."""
+        """Write all values atomically, provided that each key in `revisions` has that revision.
+
+        Revision 0 means that the key must not exist. Return False if a condition does not hold.
+        """
 
     def close(self) -> None:
-        """Called once, after the last request."""
+        """Close the connection. This is called once, after the last request."""
 
 
 class KeysClient:
-    """See `Client`. The methods are named after a workload's operations."""
+    """The base of the `Client`s that work on `Keys`. It executes operation F with the method
+    `do_F`."""
 
     def __init__(self, keys: Keys) -> None:
         self._keys = keys
@@ -53,7 +61,11 @@ class KeysClient:
         self._keys.close()
 
     def _change(self, names: Sequence[str], change: Callable[[dict[str, Any]], Any]) -> Any:
-        """Apply `change` to the values of some keys, as a transaction."""
+        """Read some keys, let `change` modify their values in place, and write the changes back.
+
+        The write requires the revisions of all keys that were read, also of unchanged ones, which
+        makes the transaction serializable. A conflict starts it again.
+        """
         for _ in range(ATTEMPTS):
             found = self._keys.get(names)
             before = {name: _decoded(text) for name, (text, _) in found.items()}
@@ -67,21 +79,23 @@ class KeysClient:
 
 
 class Register(KeysClient):
-    """Reads, writes, and compare-and-set."""
+    """A client for single registers, with read, write and compare-and-set."""
 
     def do_read(self, value: Any) -> Any:
-        """Value: the key and None."""
+        """Read a register: turn `[key, None]` into `[key, value]`. A missing key has the value
+        None."""
         name = str(value[0])
         found = self._keys.get([name])
         return [value[0], _decoded(found[name][0]) if name in found else None]
 
     def do_write(self, value: Any) -> Any:
-        """Value: the key and the new value."""
+        """Write a register, given `[key, new value]`."""
         self._keys.put({str(value[0]): json.dumps(value[1])})
         return value
 
     def do_cas(self, value: Any) -> Any:
-        """Value: the key, and a pair of the old and the new value."""
+        """Compare and set a register, given `[key, [old, new]]`. Raise Failed unless it holds
+        `old`."""
         key, (old, new) = value
         name = str(key)
         found = self._keys.get([name])
@@ -93,10 +107,11 @@ class Register(KeysClient):
 
 
 class Append(KeysClient):
-    """Transactions that append to lists and read them."""
+    """A client whose transactions append to lists and read them."""
 
     def do_txn(self, value: Any) -> Any:
-        """Value: a list of `["append", key, element]` and `["r", key, None]`."""
+        """Run a list of `["append", key, element]` and `["r", key, None]`, and fill in the
+        reads."""
 
         def change(lists: dict[str, Any]) -> list[Any]:
             done = []
@@ -113,10 +128,10 @@ class Append(KeysClient):
 
 
 class Registers(KeysClient):
-    """Transactions that write registers and read them."""
+    """A client whose transactions write and read several registers."""
 
     def do_txn(self, value: Any) -> Any:
-        """Value: a list of `["w", key, value]` and `["r", key, None]`."""
+        """Run a list of `["w", key, value]` and `["r", key, None]`, and fill in the reads."""
 
         def change(registers: dict[str, Any]) -> list[Any]:
             done = []
@@ -130,19 +145,19 @@ class Registers(KeysClient):
 
 
 class Counter(KeysClient):
-    """A counter, which also generates ids."""
+    """A client for a counter in one key, which also generates unique ids."""
 
     def do_add(self, value: Any) -> Any:
-        """Value: a number."""
+        """Add the number `value` to the counter."""
         self._add(value)
         return value
 
     def do_generate(self, value: Any) -> Any:
-        """Value: None. Returns a new id."""
+        """Increment the counter, and return its new value as a unique id."""
         return self._add(1)
 
     def do_read(self, value: Any) -> Any:
-        """Value: None. Returns the sum."""
+        """Return the counter's value, which is 0 before the first addition."""
         found = self._keys.get(["counter"])
         return _decoded(found["counter"][0]) if found else 0
 
@@ -155,21 +170,21 @@ class Counter(KeysClient):
 
 
 class Bank(KeysClient):
-    """Transfers between accounts; each account is a key."""
+    """A client that transfers money between accounts. Each account is a key."""
 
     def do_read(self, value: Any) -> Any:
-        """Value: a list of account numbers. Returns the balances by account."""
+        """Return the balance of each account in the list `value`, all from one snapshot."""
         names = [f"account-{each}" for each in value]
         found = self._keys.get(names)
         return {str(each): _decoded(found[n][0]) for each, n in zip(value, names, strict=True)}
 
     def do_open(self, value: Any) -> Any:
-        """Value: the balances by account."""
+        """Create the accounts, given a map from account to initial balance."""
         self._keys.put({f"account-{each}": json.dumps(money) for each, money in value.items()})
         return value
 
     def do_transfer(self, value: Any) -> Any:
-        """Value: from, to and amount."""
+        """Move money, given `from`, `to` and `amount`. Raise Failed if the balance is too low."""
         source, target = f"account-{value['from']}", f"account-{value['to']}"
         amount = value["amount"]
 
@@ -184,15 +199,15 @@ class Bank(KeysClient):
 
 
 class Set(KeysClient):
-    """A set, stored as one value."""
+    """A client for a set that is stored as the value of one key."""
 
     def do_add(self, value: Any) -> Any:
-        """Value: the element."""
+        """Add the element `value` to the set."""
         self._change(["set"], lambda found: found.update(set=[*found.get("set", []), value]))
         return value
 
     def do_read(self, value: Any) -> Any:
-        """Value: None. Returns all elements."""
+        """Return all elements of the set."""
         found = self._keys.get(["set"])
         return _decoded(found["set"][0]) if found else []
 
@@ -206,4 +221,4 @@ CLIENTS: Final[dict[str, Callable[[Keys], Client]]] = {
     "counter": Counter,
     "unique-ids": Counter,
 }
-"""By kind of client."""
+"""Maps the kind of client that a workload needs to the class that implements it on `Keys`."""

@@ -1,7 +1,7 @@
 """Programs that hold a lock of quorate's store, one for each of its APIs.
 
-Each finds out about a loss only as a user's program does: a task is cancelled, a thread asks, and
-the child of a command is ended.
+Each learns that it has lost the lock only as a user's program would: a task is cancelled, a thread
+checks `is_held`, and the child of `quorate meta lock` is killed.
 """
 
 from __future__ import annotations
@@ -29,10 +29,11 @@ from raftlog import launcher
 EMBEDDABLE: Final = ("trio", "asyncio", "threads")
 APIS: Final = (*EMBEDDABLE, "tooz", "command")
 PREFIX: Final = "tooz/locks/"
-"""Of the names of all locks here, because tooz cannot do without."""
+"""All lock names begin with this prefix, because the tooz driver always adds it."""
 STEP_S: Final = 0.01
 START_S: Final = 3.0
-"""A command waits this much longer for its lock."""
+"""`quorate meta lock` gets this many extra seconds to acquire the lock, since it has to start
+first."""
 TTL_S: Final = 2
 WAIT_S: Final = 1.0
 WORK_S: Final = 0.25
@@ -44,24 +45,26 @@ class Holder(NamedTuple):
 
     token: int
     works: Callable[[], bool]
-    """Whether it still acts as the holder."""
+    """Returns whether the program still acts as the holder of the lock."""
 
 
 Hold = Callable[[str, float], AbstractContextManager[Holder]]
-"""Acquires the lock of this name within so many seconds. Raises Failed and StoreError."""
+"""Acquires the named lock within the given seconds, for a block. It raises Failed or StoreError."""
 Opener = Callable[[Any], Any]
-"""Calls `open` or `connect` of the module that it is given."""
+"""Opens the store by calling `open` or `connect` of the API module that it is given."""
 
 
 def connected(api: str, addresses: Sequence[str], ttl: int) -> AbstractContextManager[Hold]:
-    """A program that is a client of these members."""
+    """Start a lock holder that uses this API as a remote client of the store's members at
+    `addresses`."""
     if api in EMBEDDABLE:
         return opened(api, lambda module: module.connect(*addresses), ttl)
     return (_tooz if api == "tooz" else _command)(",".join(addresses), ttl)
 
 
 def opened(api: str, opener: Opener, ttl: int) -> AbstractContextManager[Hold]:
-    """A program that may be a member itself."""
+    """Start a lock holder on the store that `opener` opens, so the holder can be a member
+    itself."""
     return {"trio": _trio, "asyncio": _asyncio, "threads": _threads}[api](opener, ttl)
 
 
@@ -170,7 +173,11 @@ def _command(addresses: str, ttl: int) -> Iterator[Hold]:
 
 @contextmanager
 def _in_script(command: Sequence[str], name: str, wait_s: float) -> Iterator[Holder]:
-    """The work is done by a child of the script, which ignores SIGTERM and repeats its input."""
+    """Hold a lock with `quorate meta lock`, which runs a shell script.
+
+    The script's child stands for the protected work. It ignores SIGTERM and echoes its input, so an
+    echo proves that the work is still running.
+    """
     script = "(trap '' TERM; echo $QUORATE_LOCK_TOKEN; exec cat); exit"
     pipe, words = subprocess.PIPE, [*command, PREFIX + name, "sh", "-c", script]
     with subprocess.Popen(words, bufsize=0, stdin=pipe, stdout=pipe, stderr=pipe) as process:
@@ -198,7 +205,8 @@ def _read(pipe: IO[bytes] | None, limit_s: float) -> bytes:
 
 
 class HolderClient:
-    """See `Client`: the workload `lock`, for one of these programs."""
+    """A `Client` for the workload `lock` that drives one lock holder from `connected` or
+    `opened`."""
 
     def __init__(self, program: AbstractContextManager[Hold]) -> None:
         self._running, self._holding = ExitStack(), ExitStack()
@@ -206,7 +214,7 @@ class HolderClient:
         self._holder: Holder
 
     def invoke(self, f: str, value: Any) -> Any:
-        """Each operation returns the holder's fencing token."""
+        """Acquire, use or release the lock, and return the holder's fencing token."""
         try:
             if f == "acquire":
                 self._holder = self._holding.enter_context(self._hold("lock", WAIT_S))

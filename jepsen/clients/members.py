@@ -1,4 +1,4 @@
-"""Members of consumer groups, which speak Kafka's protocol themselves."""
+"""Members of consumer groups that send JoinGroup, SyncGroup and the other requests themselves."""
 
 from __future__ import annotations
 
@@ -22,15 +22,16 @@ from partitions.errors import ErrorCode
 
 PROTOCOL: Final = "jepsen"
 WAKE_S: Final = 6.0
-"""Additional time for a fetch: a resumed coordinator may not know yet that it was replaced."""
+"""OffsetFetch waits this many seconds longer: a resumed coordinator may not know yet that it was
+replaced."""
 SESSION_MS: Final = 6_000
 REBALANCE_MS: Final = 2_000
 """A member that has not rejoined after this time is removed."""
 BEAT_S: Final = 0.3
 GONE: Final = frozenset([ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.FENCED_INSTANCE_ID])
-"""Errors after which the member has to join as a new one."""
+"""After these errors, the member has to join again with a new member id."""
 OVER: Final = GONE | {ErrorCode.ILLEGAL_GENERATION, ErrorCode.REBALANCE_IN_PROGRESS}
-"""Errors after which the member has to join again."""
+"""After these errors, the member's generation is over, and it has to rejoin."""
 
 
 class WorkloadGroup(NamedTuple):
@@ -40,29 +41,32 @@ class WorkloadGroup(NamedTuple):
     network: Network
     brokers: Sequence[Address]
     partitions: Mapping[int, tuple[str, int]]
-    """Topic and partition by key."""
+    """Maps each key of the workload to its topic and partition."""
 
     def client(self) -> Client:
-        """A new client, with connections of its own."""
+        """Create a client of the group's brokers, with connections of its own."""
         return new_client(self.network, self.brokers)
 
 
 class Identity(NamedTuple):
-    """A member id in one generation of the group. The default is no member."""
+    """A member id and a generation of a consumer group. The defaults stand for a non-member."""
 
     member: str = ""
     generation: int = -1
 
 
 class WorkloadMember:
-    """A group member. No request is repeated, and its methods raise ClientError."""
+    """A member of a consumer group. It never retries a request, and its methods raise
+    ClientError."""
 
     def __init__(self, group: WorkloadGroup, instance: str | None = None) -> None:
-        """`instance` is the name of a static member. A new client with the same name replaces the
-        old one, in the same generation."""
+        """`instance` is the `group.instance.id` of a static member.
+
+        A new client with the same instance id replaces the old one, in the same generation.
+        """
         self.instance = instance
         self.identity = Identity()
-        """The identity since the last join."""
+        """The member id and the generation from the last successful join."""
         self._name = ""
         """The member id for the next join."""
         self._group = group
@@ -75,7 +79,7 @@ class WorkloadMember:
 
     @contextmanager
     def _speaking_as(self, member: str) -> Iterator[None]:
-        """Around a request with this member id: the next join does without one that is gone."""
+        """Enclose a request with this member id, and forget the id if it is unknown or fenced."""
         try:
             yield
         except ClientError as error:
@@ -84,11 +88,12 @@ class WorkloadMember:
             raise
 
     def close(self) -> None:
-        """Close the connections without leaving: the group has to detect it."""
+        """Close the connections without leaving the group, so that the session has to time out."""
         self._client.close()
 
     async def join(self, keys: Iterable[int]) -> list[int]:
-        """Join the group, subscribed to these keys. Returns the assigned ones."""
+        """Join the group with a subscription to these keys, and return the keys that were
+        assigned."""
         wanted = json.dumps(sorted(keys)).encode()
         join = wire.join_group.JoinGroupRequest(
             group_id=self._group.name,
@@ -140,8 +145,10 @@ class WorkloadMember:
             await offsets.commit(self._client, self._group.name, wanted, who)
 
     async def fetch(self, keys: Iterable[int], *, stable: bool = False) -> dict[int, int]:
-        """The committed offsets by key, -1 if there is none. With `stable`, it is an error if an
-        open transaction has changed one."""
+        """Fetch the committed offset of each key, or -1 where there is none.
+
+        With `stable`, the request fails if an open transaction has changed one of the offsets.
+        """
         wanted = {self._partitions[key]: key for key in keys}
         found = await offsets.committed(
             self._client, self._group.name, wanted, stable=stable, wait_s=WAKE_S
@@ -149,7 +156,7 @@ class WorkloadMember:
         return {wanted[partition]: each.offset for partition, each in found.items()}
 
     async def leave(self) -> None:
-        """Leave the group. A static member does not: it comes back as another client."""
+        """Leave the group. A static member only forgets its member id, and sends no LeaveGroup."""
         member, self._name = self._name, ""
         if self.instance is None:
             request = wire.leave_group.LeaveGroupRequest(
@@ -161,7 +168,7 @@ class WorkloadMember:
 def shares(
     members: Iterable[wire.join_group.JoinGroupResponseMember],
 ) -> list[wire.sync_group.SyncGroupRequestAssignment]:
-    """The assignment by the group's leader: each key to one of its subscribers."""
+    """Compute the assignment as the group's leader: each key goes to one of its subscribers."""
     wanted = {each.member_id: json.loads(bytes(each.metadata)) for each in members}
     shares: dict[str, list[int]] = {member: [] for member in wanted}
     for number, key in enumerate(sorted({key for keys in wanted.values() for key in keys})):

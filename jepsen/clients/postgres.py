@@ -1,4 +1,5 @@
-"""The workloads in SQL, for PostgreSQL. Each operation is one transaction, which is not retried."""
+"""Clients that run the workloads on PostgreSQL. Each operation is one transaction, never
+retried."""
 
 from __future__ import annotations
 
@@ -22,7 +23,7 @@ TABLES: Final = {
 
 
 class SqlClient:
-    """See `Client`. The methods are named after a workload's operations."""
+    """The base of the PostgreSQL `Client`s. It executes operation F with the method `do_F`."""
 
     def __init__(self, address: tuple[str, int], password: str, isolation: str) -> None:
         self._address, self._password = address, password
@@ -30,7 +31,8 @@ class SqlClient:
         self._connection: psycopg.Connection[Any] | None = None
 
     def invoke(self, f: str, value: Any) -> Any:
-        """Only an error of COMMIT can leave the outcome open."""
+        """Run an operation as one transaction. Only an error of COMMIT can leave its outcome
+        unknown."""
         try:
             connection = self._connect()
             result = getattr(self, f"do_{f}")(value)
@@ -79,7 +81,7 @@ class SqlClient:
         return self._connect().execute(statement.encode(), values)
 
     def select(self, statement: str, *values: Any) -> Any:
-        """The first value of the result; None without a row."""
+        """Run a query, and return the first column of its first row, or None if there is no row."""
         row = self.execute(statement, *values).fetchone()
         return None if row is None else row[0]
 
@@ -89,7 +91,7 @@ def _reason(error: Exception) -> str:
 
 
 class Schema(SqlClient):
-    """Prepares a new database."""
+    """A client that creates the workloads' tables in a new database."""
 
     def do_create(self, value: None) -> None:
         self.execute("SET LOCAL synchronous_commit = on")
@@ -98,7 +100,8 @@ class Schema(SqlClient):
 
 
 class Append(SqlClient):
-    """Each list is an array in a row."""
+    """A client whose transactions append to lists and read them. Each list is an array in one
+    row."""
 
     def do_txn(self, value: Any) -> Any:
         done = []
@@ -116,7 +119,7 @@ class Append(SqlClient):
 
 
 class Registers(SqlClient):
-    """Single registers, and transactions of several."""
+    """A client for single registers, and for transactions on several of them."""
 
     def do_read(self, value: Any) -> Any:
         return [value[0], self.select("SELECT value FROM registers WHERE key = %s", value[0])]
@@ -138,7 +141,8 @@ class Registers(SqlClient):
 
 
 class Bank(SqlClient):
-    """Reads each balance on its own, and writes what it has computed, as an ORM does."""
+    """A client that transfers money as an ORM does: it reads each balance, then writes the new
+    ones."""
 
     def do_open(self, value: Any) -> Any:
         for account, balance in value.items():
@@ -163,7 +167,7 @@ class Bank(SqlClient):
 
 
 class Set(SqlClient):
-    """Each element is a row."""
+    """A client for a set that has one row for each element."""
 
     def do_add(self, value: Any) -> Any:
         self.execute("INSERT INTO elements VALUES (%s)", value)
@@ -174,7 +178,7 @@ class Set(SqlClient):
 
 
 class Counter(SqlClient):
-    """The server adds to one row. Ids come from a sequence."""
+    """A client for a counter that the server increments in one row, and for ids from a sequence."""
 
     def do_add(self, value: Any) -> Any:
         upsert = "ON CONFLICT (key) DO UPDATE SET value = registers.value + excluded.value"
@@ -185,7 +189,7 @@ class Counter(SqlClient):
         return self.select("SELECT value FROM registers WHERE key = 0") or 0
 
     def do_generate(self, value: None) -> Any:
-        """A bare `nextval` may be repeated after a crash, as the manual says."""
+        """Generate an id by inserting a row: a bare `nextval` may repeat a value after a crash."""
         return self.select("INSERT INTO ids DEFAULT VALUES RETURNING id")
 
 
@@ -199,4 +203,4 @@ CLIENTS: Final[dict[str, type[SqlClient]]] = {
     "counter": Counter,
     "unique-ids": Counter,
 }
-"""By kind of client."""
+"""Maps the kind of client that a workload needs to its class for PostgreSQL."""

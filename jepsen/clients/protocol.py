@@ -40,24 +40,29 @@ VERSIONS: Final = {
     ApiKey.SHARE_FETCH: 2,
     ApiKey.SHARE_ACKNOWLEDGE: 2,
 }
-"""Fixed, so that a seed gives the same run when brokers get newer versions."""
+"""The API versions are pinned, so that a seed gives the same run when brokers support newer
+ones."""
 
 
 def new_client(
     network: Network, brokers: Sequence[Address], timeout_s: float = TIMEOUT_S
 ) -> Client:
-    """A client that never repeats a request."""
+    """Create a Kafka client that never retries a request, and uses the pinned API versions."""
     return Client(network, brokers, timeout_s=timeout_s, retry=NO_RETRY, versions=VERSIONS)
 
 
 def name_of(error: ClientError) -> str:
-    """An error as a history shows it."""
+    """Return the text that a history records for an error: Kafka's error name, or else the
+    reason."""
     return error.code.name if error.failure is FailureStage.ERROR_CODE else error.reason
 
 
 def outcome(error: ClientError, refusals: Container[int] = ()) -> Failed | Unknown:
-    """A write has only failed if it was not sent, or got one of `refusals`. The suite does not
-    trust any other code to mean that nothing has happened."""
+    """Classify the error of a write as Failed (certainly no effect) or Unknown.
+
+    A write has only failed if it was not sent, or got one of the error codes in `refusals`. The
+    suite does not trust any other code to mean that nothing has happened.
+    """
     is_unknown = (
         error.code not in refusals if error.failure is FailureStage.ERROR_CODE else error.unknown
     )
@@ -67,7 +72,8 @@ def outcome(error: ClientError, refusals: Container[int] = ()) -> Failed | Unkno
 async def all_topics(
     client: Client, to: Destination = ANY, accept: Container[int] = ()
 ) -> Sequence[wire.metadata.MetadataResponseTopic]:
-    """The topics that a broker knows. Raises the first error of one that is not in `accept`."""
+    """Return the topics that a broker knows. Raise ClientError for any error code not in
+    `accept`."""
     metadata = await client.metadata(to=to)
     for code in wire.error_finder(ApiKey.METADATA)(metadata):
         if code not in accept:

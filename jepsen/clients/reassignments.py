@@ -1,4 +1,4 @@
-"""Moves partitions between running brokers, and their leaderships, as before a restart."""
+"""The admin requests behind the faults that move partitions and leaderships between brokers."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from partitions.client.cluster import describe_quorum
 from partitions.errors import ErrorCode
 
 FEW: Final = (2, 3)
-"""The number of replicas during the moves."""
+"""A partition that is moved gets one of these replication factors."""
 DRAINS: Final = "broker.drain.enable"
 PREFERRED: Final = 0
 _NO_LEADER: Final = (ErrorCode.LEADER_NOT_AVAILABLE,)
@@ -23,7 +23,7 @@ _NO_LEADER: Final = (ErrorCode.LEADER_NOT_AVAILABLE,)
 async def all_partitions(
     client: Client,
 ) -> dict[TopicPartition, wire.metadata.MetadataResponsePartition]:
-    """Some may have no leader."""
+    """Return the metadata of every partition, including those that have no leader."""
     return {
         TopicPartition(topic.name or "", part.partition_index): part
         for topic in await all_topics(client, accept=_NO_LEADER)
@@ -32,7 +32,7 @@ async def all_partitions(
 
 
 async def _assign(client: Client, plan: Mapping[TopicPartition, Sequence[int]]) -> None:
-    """Topics may be deleted in the meantime."""
+    """Start the reassignments, and ignore topics that have been deleted in the meantime."""
     await topics.reassign(client, plan, accept=[ErrorCode.UNKNOWN_TOPIC_OR_PARTITION])
 
 
@@ -57,8 +57,11 @@ async def spread(client: Client, nodes: Sequence[int]) -> None:
 
 
 async def is_complete(client: Client, nodes: Sequence[int]) -> bool:
-    """True if one of quorate's nodes can be lost: all of them vote, no partition is moving, and
-    each one has enough replicas."""
+    """Return whether a quorate cluster can afford to lose a node.
+
+    It can if all nodes are voters of the metadata group, no partition is being reassigned, and each
+    partition has enough replicas.
+    """
     moving = await topics.reassignments(client)
     enough = min(max(FEW), len(nodes))
     quorum = [part for each in (await describe_quorum(client)).topics for part in each.partitions]
@@ -70,13 +73,15 @@ async def is_complete(client: Client, nodes: Sequence[int]) -> bool:
 
 
 async def drain(client: Client, node: int | None, nodes: Collection[int]) -> None:
-    """Drain one of quorate's `nodes`, and end the draining of the others."""
+    """Make one quorate broker give up its leaderships, and stop draining all others (all, with
+    None)."""
     changes = {str(each): {DRAINS: str(each == node).lower()} for each in nodes}
     await configs.alter(client, configs.ConfigOwnerType.BROKER, changes)
 
 
 async def prefer_others(client: Client, node: int) -> None:
-    """Make the node the last choice for its partitions, and elect the preferred leaders (Kafka)."""
+    """Move leaderships off a Kafka broker: list it last among the replicas, and elect preferred
+    leaders."""
     led = {}
     for partition, part in (await all_partitions(client)).items():
         if part.leader_id == node:

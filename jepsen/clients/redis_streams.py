@@ -1,4 +1,5 @@
-"""Redis streams as logs: sends add entries, polls read the next ones."""
+"""A client that uses Redis streams as logs: a send adds an entry, and a poll reads the next
+ones."""
 
 from __future__ import annotations
 
@@ -21,13 +22,14 @@ PLACES: Final = 1 << 20
 
 
 def offset_of(entry: bytes) -> int:
-    """An entry's id consists of the time in milliseconds and a sequence number."""
+    """Convert a stream entry's id, `MILLISECONDS-SEQUENCE`, to an integer offset with the same
+    order."""
     time_ms, number = entry.decode().split("-")
     return int(time_ms) * PLACES + int(number)
 
 
 def entry_at(offset: int) -> str:
-    """The id of an offset."""
+    """Convert an offset back to the id of a stream entry."""
     return "{}-{}".format(*divmod(offset, PLACES))
 
 
@@ -37,7 +39,7 @@ def _connect(host: str, port: int) -> redis.Redis:
 
 
 def knows(host: str, port: int, others: int) -> bool:
-    """True if this Sentinel knows the given number of replicas and of other Sentinels."""
+    """Return whether this Sentinel knows exactly `others` replicas, and as many other Sentinels."""
     try:
         with _connect(host, port) as sentinel:
             (found,) = (each for each in sentinel.sentinel_masters().values())
@@ -47,7 +49,7 @@ def knows(host: str, port: int, others: int) -> bool:
 
 
 def primary(service: str, sentinels: Sequence[tuple[str, int]]) -> tuple[str, int] | None:
-    """The primary's address, from the first Sentinel that responds."""
+    """Ask the Sentinels for the primary's address. Return None if none of them can name it."""
     settings = {"socket_timeout": TIMEOUT_S}
     try:
         host, port = Sentinel(sentinels, sentinel_kwargs=settings).discover_master(service)
@@ -68,7 +70,8 @@ def promote_another(service: str, sentinel: tuple[str, int]) -> None:
 
 
 class StreamsClient:
-    """See `Client`. It gets the primary from Sentinel, and keeps the connection until an error."""
+    """A `Client` for Redis streams. It asks Sentinel for the primary, and again only after an
+    error."""
 
     def __init__(self, service: str, sentinels: Sequence[tuple[str, int]]) -> None:
         self._service = service

@@ -10,22 +10,25 @@ from jepsen.clients.client import Failed, Unknown
 from partitions.registry.codes import NOT_CHANGED
 
 TIMEOUT_S: Final = 18.0
-"""The registry gives up first, and says whether the change may take effect."""
+"""This is longer than the registry's own timeout, whose error says whether the change may take
+effect."""
 
 
 def text_of(schema: int) -> str:
-    """An Avro schema that is compatible with all others of these."""
+    """Return the Avro schema that stands for a number. All such schemas are compatible with each
+    other."""
     field = {"name": f"f{schema}".replace("-", "_"), "type": "int", "default": schema}
     return json.dumps({"type": "record", "name": "Numbered", "fields": [field]})
 
 
 def number_of(text: str) -> int:
-    """The inverse of `text_of`."""
+    """Return the number that a schema from `text_of` stands for."""
     return int(json.loads(text)["fields"][0]["default"])
 
 
 class SchemasClient:
-    """See `Client`, and `jepsen.checkers.schemas` for the operations. It asks one instance."""
+    """A `Client` of one schema registry instance. `jepsen.checkers.schemas` describes the
+    operations."""
 
     def __init__(self, host: str, port: int) -> None:
         self._connection = http.client.HTTPConnection(host, port, timeout=TIMEOUT_S)
@@ -53,7 +56,7 @@ class SchemasClient:
         return [value[0], rows]
 
     def _ask(self, method: str, path: str, body: object = None) -> Any:
-        """None if a schema does not exist."""
+        """Send a request and return its JSON response, or None for the error "schema not found"."""
         try:
             self._connection.connect()
         except OSError as error:

@@ -1,4 +1,4 @@
-"""Workers of a share group: every request is answered by the leader of one partition."""
+"""Clients that consume as members of a share group. Each request goes to one partition's leader."""
 
 from __future__ import annotations
 
@@ -27,18 +27,18 @@ from partitions.errors import ErrorCode
 from partitions.records import Record, build_batch, iter_records, split_batches
 
 FIRST_MEMBER: Final = "first"
-"""The group exists once it has had a member. Reading needs no heartbeats."""
+"""This member joins only to create the share group. Fetching records needs no heartbeats."""
 DEAD_LETTER_TOPIC: Final = "dlq.jepsen"
-"""The topic of dead letters. Brokers create it, with one partition."""
+"""The share group's dead-letter topic. The brokers create it, with one partition."""
 DEAD_LETTERS_KEY: Final = -1
 HEADERS: Final = "__dlq.errors."
-"""The prefix of the headers that say which record has failed."""
+"""A dead letter's headers with this prefix identify the record that has failed."""
 WAIT_MS: Final = 100
 """How long a poll waits for records."""
 POLL_BYTES: Final = 1 << 18
 FILLER: Final = Record(key=b"filler", value=b"%d" % REPLACED)
-"""In a compacted topic, each of these replaces the one before. Other records have a key of their
-own."""
+"""A record that gives compaction something to remove: all fillers share one key, whereas every
+other record has its own."""
 FILLERS_MAX: Final = 5
 REFUSALS: Final = frozenset(
     [
@@ -47,16 +47,20 @@ REFUSALS: Final = frozenset(
         ErrorCode.INVALID_SHARE_SESSION_EPOCH,
     ]
 )
-"""Errors that reject acknowledgements. After any other error, they may be stored."""
+"""These errors prove that acknowledgements were rejected. After any other, they may be stored."""
 
 
 class PhantomRecords(AssertionError):
-    """A worker was given offsets that have no records."""
+    """A ShareFetch acquired offsets that have no records, for example because compaction removed
+    them."""
 
 
 class ShareClient:
-    """See `AsyncClient`. `checkers.share_groups` describes the operations, except for `subscribe`,
-    which creates the group. No request is repeated."""
+    """An `AsyncClient` for a share group, which never retries a request.
+
+    `checkers.share_groups` describes the operations, except for `subscribe`, which creates the
+    group.
+    """
 
     def __init__(
         self,
@@ -66,8 +70,11 @@ class ShareClient:
         compacted: bool = False,
         dead_letter_topic: str = DEAD_LETTER_TOPIC,
     ) -> None:
-        """`member`: an id that no other client has. `compacted`: is the topic? Then batches also
-        get records that compaction removes, and no offset without a record may be acquired."""
+        """`member` is an id that no other client has.
+
+        If the topic is `compacted`, batches also get records that compaction removes, and acquiring
+        an offset without a record raises PhantomRecords.
+        """
         self._compacted = compacted
         self._group = group
         self._places = {**group.partitions, DEAD_LETTERS_KEY: (dead_letter_topic, 0)}
@@ -77,9 +84,9 @@ class ShareClient:
         }
         self._member = member
         self._leaders: dict[int, _Leader] = {}
-        """A connection for each key that was used."""
+        """The connection to the partition's leader, for each key that has been used."""
         self._dead_letters = 0
-        """The offset of the next dead letter."""
+        """The next offset to read in the dead-letter topic."""
 
     async def invoke(self, f: str, value: Any) -> Any:
         if f == "subscribe":
@@ -113,7 +120,7 @@ class ShareClient:
         return keys
 
     async def _read_dead_letters(self, leader: _Leader) -> list[list[int]]:
-        """Keys and offsets of the records whose dead letters this client has not read yet."""
+        """Read new dead letters, and return the key and offset of each one's original record."""
         keys = {place: key for key, place in self._places.items()}
         dead_letters, self._dead_letters = await leader.read(self._dead_letters)
         found = []
@@ -139,14 +146,16 @@ class ShareClient:
         return self._leaders[key]
 
     async def close(self) -> None:
-        """The locks end with the connections."""
+        """Close the connections, which releases the acquisition locks of this client's records."""
         for leader in self._leaders.values():
             leader.session.close()
 
 
 class _Leader:
-    """A connection to a partition's leader, with a share session for this partition. Its member is
-    another one than those of the other partitions. Methods raise ClientError."""
+    """A connection to a partition's leader, with a share session for that partition alone.
+
+    Each partition's session has its own member id. The methods raise ClientError.
+    """
 
     def __init__(
         self,
@@ -164,7 +173,8 @@ class _Leader:
         self.id = PartitionId(client.routes.topic_ids[of.topic], of.partition)
 
     async def send(self, sends: list[list[Any]]) -> list[list[Any]]:
-        """One batch, in one attempt."""
+        """Produce the values as one batch, without retries, and return the sends with their
+        offsets."""
         batch, places = list[Record](), []
         for _, _, value in sends:
             text = b"%d" % value
@@ -179,7 +189,7 @@ class _Leader:
         ]
 
     async def read(self, offset: int) -> tuple[list[Record], int]:
-        """Records from `offset` on, and the next offset. Waits if there are none."""
+        """Fetch records from `offset` on, waiting briefly for some. Also return the next offset."""
         part = await records.fetch(self._client, self._partition, offset, wait_ms=WAIT_MS)
         batches = split_batches(part.records or b"")
         found = [each for _, batch in batches for each in iter_records(batch)]
@@ -187,7 +197,7 @@ class _Leader:
         return [each for each in found if each.offset >= offset], end
 
     async def poll(self, value: Any) -> Any:
-        """Lock records, after acknowledging others."""
+        """Acknowledge the records in `value["done"]` and acquire new ones, in one ShareFetch."""
         count, done = value["count"], value["done"]
         messages, acquired, failures, unacknowledged = await self.session.fetch(
             {self.id},

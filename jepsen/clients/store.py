@@ -1,4 +1,4 @@
-"""Keys, watches and locks of quorate's metadata store."""
+"""Clients for the keys, watches and locks of quorate's key-value store."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ LOCK_WAIT_S: Final = 1.0
 
 @contextmanager
 def _outcomes() -> Iterator[None]:
-    """Translate the store's errors into those of a client."""
+    """Translate the store's exceptions into Unknown and Failed."""
     try:
         yield
     except OutcomeUnknown as error:
@@ -31,7 +31,7 @@ def _outcomes() -> Iterator[None]:
 
 
 class StoreKeys:
-    """See `Keys`."""
+    """Implements `Keys` on one member of quorate's key-value store."""
 
     def __init__(self, address: str) -> None:
         self._store = metadata.blocking.connect(address, timeout=TIMEOUT_S)
@@ -60,7 +60,7 @@ class StoreKeys:
 
 
 class StoreChanges:
-    """Changes of keys below a prefix, and watches for them."""
+    """Implements `Changing` on quorate's store: it writes and watches the keys below a prefix."""
 
     def __init__(self, address: str) -> None:
         self._store = metadata.blocking.connect(address, timeout=TIMEOUT_S)
@@ -103,7 +103,7 @@ class _StoreEvents:
 
 
 class StoreLock:
-    """See `Client`: a lock that processes acquire, use and release."""
+    """A `Client` that acquires, uses and releases a lock of quorate's key-value store."""
 
     def __init__(self, address: str) -> None:
         self._store = metadata.blocking.connect(address, timeout=TIMEOUT_S)
@@ -111,7 +111,7 @@ class StoreLock:
         self._held: Any = None
 
     def invoke(self, f: str, value: Any) -> Any:
-        """Each operation returns the holder's fencing token."""
+        """Acquire, use or release the lock, and return the holder's fencing token."""
         try:
             if f == "acquire":
                 wanted = self._store.lock(LOCK, ttl=LOCK_TTL_S, wait=LOCK_WAIT_S)

@@ -27,15 +27,19 @@ CLOSED_S: Final = 5
 PAUSED_S: Final = 30
 _PAUSE: Final = f'kill -STOP "$1"; sleep {PAUSED_S}; kill -CONT "$1"'
 _PARSER: Final = Lock()
-"""In Python 3.11, `ast` may raise SystemError if two threads use it at once."""
+"""Serializes parsing: in Python 3.11, `ast` may raise SystemError if two threads use it at once."""
 
 
 class SubprocessClient:
-    """A `Client` that runs another one in a process, and talks to it in Python literals."""
+    """A `Client` that runs another client in a child process. They exchange lines of Python
+    literals."""
 
     def __init__(self, client: str, *arguments: str, limit_s: int = LIMIT_S) -> None:
-        """`client` is `module:class`; `limit_s` is the time limit of an operation. The
-        arguments may hold a password, so they go through the pipe."""
+        """`client` is `module:class`, and `limit_s` is the time limit of each operation.
+
+        The class's `arguments` may hold a password, so they go through the pipe, not the command
+        line.
+        """
         self._process = subprocess.Popen(
             launcher.command(__name__, str(limit_s), client),
             stdin=subprocess.PIPE,
@@ -48,20 +52,23 @@ class SubprocessClient:
 
     @property
     def pid(self) -> int:
-        """Process id of the client."""
+        """The id of the child process that runs the client."""
         return self._process.pid
 
     @property
     def is_running(self) -> bool:
-        """Has the process not ended?"""
+        """Whether the child process has not exited yet. A paused process counts as running."""
         return self._process.poll() is None
 
     def kill(self) -> None:
-        """End the process with SIGKILL."""
+        """Kill the child process with SIGKILL."""
         self._process.kill()
 
     def pause(self) -> None:
-        """SIGSTOP until `resume`, or for PAUSED_S if this process is killed before."""
+        """Stop the child process with SIGSTOP until `resume`.
+
+        A helper shell resumes it after PAUSED_S at the latest, in case the run itself is killed.
+        """
         self._pause = subprocess.Popen(
             ["sh", "-c", _PAUSE, "sh", str(self.pid)],
             stderr=subprocess.DEVNULL,  # the client may have ended
@@ -94,7 +101,7 @@ class SubprocessClient:
         return result
 
     def close(self) -> None:
-        """Close the input, which ends the process."""
+        """Close the child's standard input, and wait for it to exit."""
         self._process.communicate(self._unsent)
 
 

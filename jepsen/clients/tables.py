@@ -21,19 +21,20 @@ from partitions.records import Record, build_batch, iter_records, split_batches
 
 TOPIC: Final = "table"
 PARTITIONS: Final = 2
-"""Record keys are spread over them."""
+"""The table's topic has this many partitions. Record key K goes to partition K modulo this."""
 PADDING: Final = bytes(100)
-"""Makes segments full early."""
+"""Each record carries this padding, so that segments fill up and are compacted early."""
 _COMPACTED: Final = {"cleanup.policy": "compact", "min.cleanable.dirty.ratio": "0.01"}
 BY_SIZE: Final = _COMPACTED | {"segment.bytes": "2000"}
 BY_TIME: Final = _COMPACTED | {"segment.ms": "1000"}
-"""For brokers that refuse small segments, as Kafka does."""
+"""These settings roll segments by time, for brokers that refuse small segments, as Kafka does."""
 
 
 class TableClient:
-    """See `AsyncClient`. `write` sets a key, or deletes it with None; `read` returns all records.
+    """An `AsyncClient` for a compacted topic, which never retries a request.
 
-    No request is repeated.
+    `write` sets a key, or deletes it with a tombstone if the value is None. `read` returns all
+    records.
     """
 
     def __init__(
@@ -82,8 +83,11 @@ class TableClient:
         )
 
     async def _read(self, partition: int) -> list[Any]:
-        """All records of a partition: [offset, key, value]. Reads up to the end that the last
-        response has: a compaction may have replaced a record by one after the first end."""
+        """Read all records of a partition, each as `[offset, key, value]`.
+
+        The read follows the high watermark of the latest response, not of the first. Otherwise it
+        could miss a key whose record compaction has meanwhile replaced by a later one.
+        """
         found, offset, end = [], 0, 1
         while offset < end:
             part = await records.fetch(self._client, TopicPartition(self._topic, partition), offset)

@@ -1,4 +1,4 @@
-"""Administration of topics through one broker, without retries."""
+"""A client that creates, changes, deletes and lists topics through one broker, without retries."""
 
 from __future__ import annotations
 
@@ -22,14 +22,17 @@ REFUSALS: Final = frozenset(
         ErrorCode.INVALID_REPLICATION_FACTOR,
     ]
 )
-"""Errors that reject a change. After any other error, it may still happen."""
+"""These errors prove that a change of a topic was rejected. After any other, it may still
+happen."""
 
 
 class TopicsClient:
-    """See `AsyncClient`. The value of a change is the topic's resulting state."""
+    """An `AsyncClient` for the workload `admin`. A change's value is the topic and its new
+    state."""
 
     def __init__(self, network: Network, broker: Address, replicas: int, prefix: str = "") -> None:
-        """On the brokers, `prefix` is before the name of each topic."""
+        """`prefix` is put before each topic name on the brokers, and does not appear in the
+        history."""
         self._prefix = prefix
         self._network = network
         self._broker = broker
@@ -59,7 +62,8 @@ class TopicsClient:
             await configs.alter(client, ConfigOwnerType.TOPIC, {name: setting})
 
     async def _look(self, client: Client) -> dict[str, list[int]]:
-        """The topics that this broker knows."""
+        """Return `[partition count, retention.ms]` for each of the workload's topics that the
+        broker knows."""
         counts = {t.name or "": len(t.partitions) for t in await all_topics(client, self._broker)}
         names = [name for name in counts if name.startswith(self._prefix + PREFIX)]
         found = await configs.describe(
@@ -71,4 +75,4 @@ class TopicsClient:
         }
 
     async def close(self) -> None:
-        """Nothing to close: each call has its own connection."""
+        """Do nothing, since each operation opens and closes its own connection."""

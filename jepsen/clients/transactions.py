@@ -1,4 +1,4 @@
-"""Kafka's transactions: sends and polls that take effect together, or not at all."""
+"""A client for Kafka's transactions, whose sends and polls take effect together or not at all."""
 
 from __future__ import annotations
 
@@ -16,14 +16,14 @@ END_S: Final = 5.0
 TIMEOUT_MS: Final = 10_000
 """After this time, the coordinator aborts an abandoned transaction."""
 ABORTED_EVERY: Final = 10
-"""One of so many sends is aborted on purpose: nobody must read it."""
+"""One in this many `send` operations is aborted on purpose. No consumer may read its records."""
 
 
 class TransactionClient(KafkaClient):
-    """See `Client`. Polls only return committed records."""
+    """A `KafkaClient` that runs operations in transactions, and polls with `read_committed`."""
 
     def __init__(self, bootstrap: str, name: str = NAME, common: str = "{}") -> None:
-        """`common` has the settings of both producer and consumer, as JSON."""
+        """`common` is JSON with librdkafka settings for both the producer and the consumer."""
         producer = {
             "transactional.id": f"{name}-{secrets.token_hex(8)}",
             "transaction.timeout.ms": TIMEOUT_MS,
@@ -49,6 +49,8 @@ class TransactionClient(KafkaClient):
             self._abort_some(f)
             self._producer.commit_transaction(END_S)
         except (KafkaException, Failed, Unknown) as error:
+            # Failed needs a confirmed abort. If the abort fails too, the commit may have won, and
+            # `_abort` raises Unknown.
             self._abort(str(error))
             if f != "send":
                 self._read_again(before, error)
@@ -61,7 +63,7 @@ class TransactionClient(KafkaClient):
             raise Failed("on purpose")
 
     def _read_again(self, before: dict[int, int], error: Exception) -> None:
-        """The next operation must read what the aborted one has read."""
+        """Rewind the consumer, so that the next operation polls the aborted one's records again."""
         if self._member:  # only a new client does that
             raise Unknown(f"aborted: {error}") from error
         self._next = before
@@ -74,14 +76,15 @@ class TransactionClient(KafkaClient):
         self._producer.begin_transaction()
 
     def _abort(self, reason: str) -> None:
-        """Abort, unless the transaction may have been committed."""
+        """Abort the transaction. Raise Unknown if that fails, since it may have been committed."""
         try:
             self._producer.abort_transaction(END_S)
         except KafkaException as error:
             raise Unknown(f"{reason}, then {error}") from error
 
     def _commit(self) -> None:
-        """Add the offsets that a member has polled to the transaction."""
+        """Add the consumer's positions to the transaction, if it is a member of a consumer
+        group."""
         if self._member:
             places = self._consumer.position(self._consumer.assignment())
             done = [place for place in places if place.offset >= 0]

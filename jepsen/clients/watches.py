@@ -1,4 +1,4 @@
-"""Changes of keys, and watches for them, on any store that supports both.
+"""A client that changes keys and watches for the changes, on any store that supports both.
 
 An adapter implements `Changing` for its system; the rest is shared.
 """
@@ -20,24 +20,31 @@ QUIET: Final = 25
 EVENTS_MAX: Final = 10_000
 
 Event = tuple[int, str, int]
-"""Revision, key and value."""
+"""A watch event consists of the revision, the key and the new value."""
 
 
 class Watching(Protocol):
-    """A stream of events. Raises Failed at its end."""
+    """The stream of events of one watch. Iterating over it raises Failed when the stream ends."""
 
     @property
     def revision(self) -> int:
-        """All events up to this revision have been returned, and the next one was requested."""
+        """The revision up to which the iterator has delivered all events.
+
+        It must only advance after the consumer has taken the revision's last event and asked for
+        the next.
+        """
 
     def __iter__(self) -> Iterator[Event]: ...
 
     def close(self) -> None:
-        """End the stream. Called by another thread."""
+        """End the stream. The caller is another thread than the one that iterates."""
 
 
 class Changing(Protocol):
-    """A connection to one node. Methods may raise Failed and Unknown, and return soon."""
+    """A connection to one node of a store with watches, which an adapter implements.
+
+    The methods may raise Failed or Unknown, and must return soon.
+    """
 
     def change(self, values: Mapping[str, int]) -> int:
         """Write all values atomically, below PREFIX. Returns the revision."""
@@ -49,7 +56,7 @@ class Changing(Protocol):
 
 
 class WatchClient:
-    """See `Client`. It also receives events between its operations."""
+    """A `Client` for the workload `watch`. Its watch stays open between operations."""
 
     def __init__(self, store: Changing) -> None:
         self._store = store
@@ -58,7 +65,8 @@ class WatchClient:
         self._quiet = 0
 
     def invoke(self, f: str, value: Any) -> Any:
-        """`change` of values by key, and `watch` after a revision."""
+        """Execute `change`, given values by key, or `watch`, given the revision to continue
+        after."""
         if f == "change":
             return {"revision": self._store.change(value)}
         if self._listener is None or self._reached != value or self._quiet == QUIET:
@@ -91,7 +99,7 @@ class _Listener:
         self._watching = watching
         self._came: Queue[Event | Failed] = Queue(EVENTS_MAX)
         self._kept: list[Event] = []
-        """Events of a revision that may be incomplete."""
+        """Received events wait here until their revision is known to be complete."""
         self._thread = Thread(target=self._listen, daemon=True)
         self._thread.start()
 
@@ -103,9 +111,11 @@ class _Listener:
             self._came.put(error)
 
     def hear(self) -> tuple[int, list[Event]]:
-        """The events so far, and the revision up to which they are complete. Raises Failed."""
+        """Return the last complete revision, and the new events up to it. Raise Failed if the watch
+        ended."""
         with suppress(Empty):
             self._take(self._came.get(timeout=WAIT_S))
+        # Read the revision before draining the queue: then all its events have been queued already.
         revision = self._watching.revision
         while not self._came.empty():
             self._take(self._came.get())

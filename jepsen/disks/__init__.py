@@ -1,10 +1,10 @@
 """Failing disks for quorate's nodes.
 
 A node and the run share a few bytes of memory (`fault_flags`), which say whether the disk is full,
-slow or about to fail, and whether the node has met that.
-In the node's process, `jepsen.mutants.faulty_file_system` replaces `raftlog.disk.fs` and obeys
-these flags. It also logs the unsynced pages (`unsynced_pages`), so that a power loss can revert
-them. `disk` has everything that a run can do to the disk of a node.
+slow or about to fail, and whether the node has run into that fault. In the node's process,
+`jepsen.mutants.faulty_file_system` replaces `raftlog.disk.fs` and obeys these flags. It also logs
+the unsynced pages (`unsynced_pages`), so that a power loss can revert them. `disk` has everything
+that a run can do to the disk of one node, and `disks` holds the disks of all nodes.
 
 Only `python -m jepsen.mutants` starts processes with such a disk.
 """

@@ -1,4 +1,5 @@
-"""Faults of the disk of one node."""
+"""Injects faults into the disk of one node: errors, power loss, flipped bits and truncated
+files."""
 
 from __future__ import annotations
 
@@ -13,13 +14,17 @@ from jepsen.disks.fault_flags import COUNT, MET, map_flags
 from raftlog.testing.disk_nodes import Inode
 
 NO_FILES: Final = "no files"
-"""The node has not started since it was replaced."""
+"""Reported when there is no file to damage, as when a replaced node has not started yet."""
 LARGEST: Final = 10
-"""Damage to small files would rarely be noticed."""
+"""Only this many of the largest files are damaged: damage to small ones would rarely be noticed."""
 
 
 class NodeDisk:
-    """`files` has the node's files; `directory` has the flags and the log of unsynced pages."""
+    """The run's handle on the failing disk of one node.
+
+    `files` is the node's data directory. `directory` holds the fault flags and the undo logs of
+    unsynced pages.
+    """
 
     def __init__(self, directory: Path, files: Path) -> None:
         self.directory = directory
@@ -33,7 +38,8 @@ class NodeDisk:
         self._flags[MET + flag], self._flags[flag] = 0, value
 
     def was_met(self, flag: int) -> bool:
-        """Whether a call of the node has met the fault since it was set."""
+        """Return whether a file operation of the node has run into the fault since its flag was
+        set."""
         return bool(self._flags[MET + flag])
 
     def heal(self) -> None:
@@ -41,10 +47,10 @@ class NodeDisk:
         self._flags[:] = bytes(COUNT)
 
     def lose_power(self, random: Random, *, everything: bool = False) -> int:
-        """Revert some or all of the unsynced pages. The node's process must have ended.
+        """Revert some or all of the unsynced pages. The node's process must have exited.
 
-        Without `everything`, each page is kept, lost or torn, in any combination. Returns the
-        number of unsynced pages.
+        Without `everything`, each page is kept, lost or torn, in any combination. Return the number
+        of unsynced pages.
         """
         paths = {path.stat().st_ino: path for path in self._all()}
         pages = 0
@@ -66,7 +72,8 @@ class NodeDisk:
         self._undo.mkdir()
 
     def rot(self, random: Random) -> str:
-        """Flip a bit of a random file. Returns the place. The node must not be running."""
+        """Flip a bit in a random large file, and return its name and position. The node must be
+        down."""
         if (found := self._some(random)) is None:
             return NO_FILES
         path, size = found
@@ -79,7 +86,7 @@ class NodeDisk:
         return f"{path.relative_to(self.files)} at {at}"
 
     def truncate(self, random: Random) -> str:
-        """Truncate a random file. Returns its name. The node must not be running."""
+        """Truncate a random large file, and return its name and new size. The node must be down."""
         if (found := self._some(random)) is None:
             return NO_FILES
         path, size = found
@@ -92,7 +99,8 @@ class NodeDisk:
         return (path for path in self.files.rglob("*") if path.is_file())
 
     def _some(self, random: Random) -> tuple[Path, int] | None:
-        """A random large file, if there are any, and its size without preallocated space."""
+        """Pick one of the largest files, with its size less preallocated zeros. Return None if none
+        has data."""
         sizes = {path: len(path.read_bytes().rstrip(b"\0")) for path in self._all()}
         largest = sorted(filter(sizes.get, sizes), key=lambda path: (-sizes[path], path))[:LARGEST]
         if not largest:

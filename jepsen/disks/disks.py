@@ -1,4 +1,4 @@
-"""The disks of all nodes."""
+"""Holds the failing disks of all nodes of a system."""
 
 from __future__ import annotations
 
@@ -11,10 +11,12 @@ from jepsen.disks.disk import NodeDisk
 
 
 class Disks:
-    """Call `prepare` before the nodes start, and their disks can fail."""
+    """The disks of a system's nodes. They can only fail if `prepare` is called before the nodes
+    start."""
 
     def __init__(self, directory: Path, nodes: Sequence[int], reason: str = "") -> None:
-        """`reason`: why disk faults are impossible for this system."""
+        """`reason` says why disk faults are impossible for this system; it is empty if they are
+        possible."""
         self._directory = directory
         self._nodes = nodes
         self._reason = reason
@@ -43,7 +45,8 @@ class Disks:
         return self._disks[node]
 
     def arguments(self, node: int) -> list[str]:
-        """Arguments for `jepsen.mutants` to start the node with; empty if the disk cannot fail."""
+        """Return the arguments that start a node under `jepsen.mutants` with its failing disk, if
+        any."""
         return [f"--disk={self._disks[node].directory}"] if self._disks else []
 
     def erase(self, node: int) -> None:

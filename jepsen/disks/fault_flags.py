@@ -7,18 +7,19 @@ from pathlib import Path
 from typing import Final
 
 ERROR: Final = 0
-"""1: the next sync fails, and resets the flag."""
+"""While the byte at this index is 1, the next sync fails. The failure resets the byte."""
 FULL: Final = 1
-"""1: files cannot grow."""
+"""While the byte at this index is 1, the disk is full: files cannot grow."""
 SLOW: Final = 2
-"""The duration of each sync and of each read from the disk, in hundredths of a second."""
+"""The byte at this index delays each sync and each read from the disk, in hundredths of a
+second."""
 MET: Final = 3
-"""The node sets the byte this far after a flag when a call has met that fault."""
+"""The node sets the byte at `MET + flag` when a file operation has run into that fault."""
 COUNT: Final = 6
 
 
 def map_flags(path: Path) -> mmap.mmap:
-    """Map the file into memory. A new file has only zeros."""
+    """Map the file of fault flags into shared memory. In a new file, all flags are clear."""
     with path.open("a+b") as file:
         file.truncate(COUNT)
         return mmap.mmap(file.fileno(), COUNT)

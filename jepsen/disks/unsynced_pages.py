@@ -1,8 +1,9 @@
-"""Logs the synced content of changed pages, so that a power loss can revert them.
+"""Logs the synced content of changed pages, so that a simulated power loss can revert them.
 
-Each file has a log named by its inode. An entry is written before the page, and survives the
-process in the page cache. The log may miss pages, but never has too many: a page without an entry
-is considered synced, which is always possible.
+Each file has an undo log that is named after its inode. An entry is written before its page
+changes, and the page cache keeps it when the process is killed. The log may miss unsynced pages,
+but never lists a synced one: a page without an entry counts as synced, and a real kernel may also
+write any page back early.
 """
 
 from __future__ import annotations
@@ -18,20 +19,21 @@ _HEAD: Final = Struct("<QQH")
 
 
 class UndoRecord(NamedTuple):
-    """The synced content of a page, noted at the first change since a sync began."""
+    """The content that a page had before its first change since the latest sync began."""
 
     size: int
-    """The size of the file."""
+    """The size of the file in bytes, before the change."""
     page: int
     content: bytes
-    """Shorter than a page at the end of the file."""
+    """The page's old bytes. At the end of the file, they are fewer than a whole page."""
 
 
 class UndoLog:
     """Logs the pages of an open file before they are changed, until the next sync."""
 
     def __init__(self, directory: Path, file: int, *, fresh: bool) -> None:
-        """`fresh`: the file is new, so an old log of the same inode belongs to another file."""
+        """`fresh` means that the file is new, so an existing log for its inode is stale and is
+        emptied."""
         self._file = file
         path = directory / str(os.fstat(file).st_ino)
         self._undo_log = os.open(path, os.O_RDWR | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, 0o600)
@@ -40,7 +42,8 @@ class UndoLog:
         self._noted: set[int] = set()
 
     def change(self, start: int, end: int) -> None:
-        """Call this before the file changes, grows or shrinks between these offsets."""
+        """Log the pages between these byte offsets. Call this before they are written or
+        truncated."""
         first, last = start // PAGE_BYTES, (max(start + 1, end) - 1) // PAGE_BYTES
         pages = [page for page in range(first, last + 1) if page not in self._noted]
         if not pages:
@@ -56,12 +59,15 @@ class UndoLog:
         self._noted.update(pages)
 
     def begin_sync(self) -> int:
-        """Log pages again if they change from now on. Returns the argument for `end_sync`."""
+        """Note that a sync begins, and return the log's size as the argument for `end_sync`.
+
+        The sync may miss later changes, so a page that changes from now on is logged again.
+        """
         self._noted = set()
         return os.fstat(self._undo_log).st_size
 
     def end_sync(self, begun: int) -> None:
-        """Remove the pages that were logged before the sync."""
+        """Drop the entries from before the sync began, since their changes are durable now."""
         later = os.pread(self._undo_log, os.fstat(self._undo_log).st_size - begun, begun)
         os.ftruncate(self._undo_log, 0)
         if later:
@@ -72,7 +78,10 @@ class UndoLog:
 
 
 def read(path: Path) -> Iterator[UndoRecord]:
-    """Read a log. A page's first record counts; an incomplete last record is ignored."""
+    """Iterate over the records of an undo log, and ignore an incomplete last one.
+
+    If a page has several records, the first has its synced content.
+    """
     data = path.read_bytes()
     at = 0
     while at + _HEAD.size <= len(data):

@@ -1,10 +1,12 @@
-"""Faults, and their schedule.
+"""The faults of live runs, and their schedule.
 
-`schedule` draws faults from the seed. `processes` has faults of nodes, `network` those of links;
-`disks`, `clocks`, `transfers`, `reassignments`, `replacements` and `commands` are named after their
-faults. `targets` selects the affected nodes. `end` and `System.heal` end a fault. Each fault
-checks its effect, and returns it as `evidence`. `doubts` has the reasons why that is too little
-for a valid run, and `words` describes a fault to people.
+`schedule` has the base class `Fault`, and draws faults from the seed. `processes` has faults of
+nodes, and `network` those of links; `clients`, `disks`, `clocks`, `transfers`, `reassignments`,
+`replacements` and `commands` are named after their faults. `targets` selects the affected nodes.
+`Fault.end` and `System.heal` end a fault.
+
+Each fault checks whether it had an effect, and returns that as `evidence`. `doubts` words the
+reasons why the faults of a run have tested too little, and `words` describes a fault to people.
 """
 
 from __future__ import annotations
@@ -70,17 +72,22 @@ FAULTS: Final[dict[str, type[Fault]]] = {
 
 
 def kind_of(name: str) -> type[Fault]:
-    """The class of a fault, given its name with or without a variant, like `partition:ring`."""
+    """Return the class of a fault, given its name with or without a variant, like
+    `partition:ring`."""
     return FAULTS[name.partition(":")[0]]
 
 
 def is_between_nodes(name: str) -> bool:
-    """Whether a fault is meant to disturb links between nodes."""
+    """Return whether the named fault is meant to disturb links between nodes."""
     return kind_of(name).effect not in (None, "reorder") and name.partition(":")[2] != "clients"
 
 
 def prepare(name: str, system: System) -> str:
-    """Like `Fault.prepare`, but even a single node has links to its clients."""
+    """Prepare a system for the named fault. Return why the fault is impossible, or "" if it is
+    possible.
+
+    Unlike `Fault.prepare`, this knows the variant: even a single node has links to its clients.
+    """
     kind = kind_of(name)
     if issubclass(kind, PartitionFault) and name.partition(":")[2] in OF_CLIENTS:
         return system.links.lacks().get(kind.effect, "")

@@ -1,4 +1,4 @@
-"""Killed and paused clients, as far as they are processes of their own."""
+"""Faults that kill or pause the clients that run in processes of their own."""
 
 from __future__ import annotations
 
@@ -15,14 +15,14 @@ NOT_SEPARATE: Final = "only clients with transactions are processes of their own
 
 
 class ClientKill(Fault):
-    """`kill -9` of some clients."""
+    """Kills some of the clients' processes with SIGKILL."""
 
     @classmethod
     def prepare(cls, system: System) -> str:
         return "" if system.separate_clients else NOT_SEPARATE
 
     def begin(self, system: System) -> list[int]:
-        """Returns their process ids."""
+        """Hit a random subset of the running clients, and return their process ids."""
         clients = [client for client in system.client_processes if client.is_running]
         system.client_processes[:] = clients
         chosen = self.random.sample(
@@ -34,7 +34,7 @@ class ClientKill(Fault):
         return sorted(client.pid for client in chosen)
 
     def hit(self, client: SubprocessClient) -> None:
-        """Affect one client."""
+        """Inject the fault into one client's process."""
         client.kill()
 
     def observe(self, system: System) -> None:
@@ -43,7 +43,8 @@ class ClientKill(Fault):
 
 
 class ClientPause(ClientKill):
-    """SIGSTOP of some clients. Others may take their place, before they continue."""
+    """Pauses some clients with SIGSTOP. Other clients may take over their work before they
+    resume."""
 
     def __init__(self, *how: Any) -> None:
         super().__init__(*how)

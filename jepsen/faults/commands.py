@@ -9,7 +9,8 @@ from jepsen.systems.system import System
 
 
 class Command(NodeFault):
-    """`System.own_fault` on some nodes. Only its author knows the effect."""
+    """Calls the adapter's `own_fault` on some nodes. The suite cannot check what effect that
+    has."""
 
     @classmethod
     def prepare(cls, system: System) -> str:

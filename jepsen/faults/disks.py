@@ -14,9 +14,9 @@ from jepsen.faults.schedule import Fault
 from jepsen.systems.system import System
 
 SLOW_MAX: Final = 50
-"""In hundredths of a second."""
+"""A slow disk delays each sync by at most this many hundredths of a second."""
 STALL_S: Final = 0.3
-"""Shorter than the longest sync."""
+"""Before a power loss, each slowdown lasts this many seconds: less than the slowest sync takes."""
 
 
 class DiskFullFault(NodeFault):
@@ -84,7 +84,7 @@ class PowerFault(DiskFullFault):
             self._evidence = Evidence(True, f"unsynced pages at the power loss: {pages}")
 
     def observe(self, system: System) -> None:
-        """The effect was immediate."""
+        """Do nothing, since `inject` has already recorded the evidence."""
 
     def halted(self) -> Collection[int]:
         return self._nodes
@@ -115,7 +115,8 @@ class RotFault(Fault):
 
 
 class Truncated(RotFault):
-    """The end of a file is missing, on the same conditions."""
+    """A file loses its end while its node is down. As with `RotFault`, only one node is ever
+    affected."""
 
     def damage(self, disk: NodeDisk) -> str:
         return disk.truncate(self.random)

@@ -1,4 +1,5 @@
-"""What a verdict says if the faults of a live run have tested too little, and what to change."""
+"""The messages of a verdict when a live run's faults have tested too little, with advice for
+each."""
 
 from __future__ import annotations
 
@@ -7,9 +8,10 @@ from typing import Final
 
 NOT_INJECTABLE: Final = "not injectable"
 UNTESTED: Final = "untested"
-"""The figure with sentences on what kept faults from testing the system. No history shows it."""
+"""This figure of a verdict lists what kept the faults from testing the system. No history shows
+it."""
 LEADERS: Final = "leaders"
-"""The figure of a run in which no leader was seen to change."""
+"""A verdict has this figure if no leader was seen to change during the run."""
 
 _LONGER: Final = "raise --time-limit, or inject each fault in turn with --each 15"
 NO_FAULT: Final = "none of the requested faults is supported"
@@ -31,12 +33,13 @@ UNKNOWN_LEADERS: Final = f"the adapter names no leader, so no failover was seen:
 
 
 def never_ran(faults: Sequence[str]) -> str:
-    """Only `--fail-fast` ends a run before the faults that were named."""
+    """Word the doubt about requested faults that never ran, which only `--fail-fast` can cause."""
     return f"{', '.join(faults)} never ran: run again without --fail-fast"
 
 
 def stopped_nothing(fault: str) -> str:
-    """A `kill` or a `pause` that has no effect even alone does not reach the nodes."""
+    """Word the doubt about a `kill` or `pause` that never had an effect, and so misses the
+    nodes."""
     return (
         f"{fault} never stopped a node: let command() stay in the foreground, or override the "
         f"adapter's {fault}() and process_state()"

@@ -1,4 +1,4 @@
-"""What shows that a fault had an effect, and how a verdict reports it."""
+"""Decides whether an injected fault had an effect, and turns that into figures of the verdict."""
 
 from __future__ import annotations
 
@@ -10,16 +10,17 @@ from jepsen.hosts.process_tree import State
 from jepsen.systems.system import System
 
 EFFECTS: Final = "effects"
-"""The figure with a row for each fault."""
+"""This figure of a verdict has a row for each injected fault."""
 NO_EFFECT: Final = "no effect"
-"""The figure with a sentence for each fault that had none."""
+"""This figure of a verdict has a sentence for each injected fault that had no effect."""
 SUMMARY: Final = "faults"
 
 States = Mapping[int, State | None]
 
 
 class Evidence(NamedTuple):
-    """Whether a fault had an effect, and what was seen. None: the system does not tell."""
+    """Whether a fault had an effect (None if that cannot be checked), and what was seen, in
+    words."""
 
     had_effect: bool | None
     seen: str
@@ -29,13 +30,14 @@ UNCHECKED: Final = Evidence(None, "the system does not tell")
 
 
 def row(fault: str, targets: Any, began_ns: int, evidence: Evidence) -> dict[str, Any]:
-    """An item of `EFFECTS`."""
+    """Build the row of the figure `EFFECTS` for one injected fault."""
     at_s = round(began_ns / 1e9, 3)
     return {"fault": fault, "targets": targets, "at_s": at_s, **evidence._asdict()}
 
 
 def figures(rows: Sequence[Mapping[str, Any]]) -> dict[str, Any]:
-    """The figures of a verdict about these faults."""
+    """Build a verdict's figures from the faults' rows: a summary, the rows, and the ineffective
+    faults."""
     if not rows:
         return {}
     found = [each["had_effect"] for each in rows]
@@ -51,24 +53,24 @@ def figures(rows: Sequence[Mapping[str, Any]]) -> dict[str, Any]:
 
 
 def named(nodes: Iterable[int]) -> str:
-    """`node 1`, `nodes 1, 2`."""
+    """Name some nodes in words, such as `node 1`, `nodes 1, 2` or `no node`."""
     numbers = list(map(str, nodes))
     return f"node{'s' * (len(numbers) > 1)} {', '.join(numbers)}" if numbers else "no node"
 
 
 def on_nodes(hit: Sequence[int], seen: str, otherwise: str) -> Evidence:
-    """An effect on any node counts. `seen` has `{}` for the nodes."""
+    """Report an effect if any node was `hit`. In the text `seen`, `{}` stands for those nodes."""
     return Evidence(True, seen.format(named(hit))) if hit else Evidence(False, otherwise)
 
 
 def states(system: System, nodes: Iterable[int]) -> States:
-    """See `System.process_state`."""
+    """Return the state of each node's processes, or None for a node if the adapter cannot tell."""
     state = getattr(system, "process_state", lambda node: None)
     return {node: state(node) for node in nodes}
 
 
 def of_kill(before: States, after: States) -> Evidence:
-    """Some nodes were up, and no process of any is left."""
+    """Judge a kill. It had an effect if some of its nodes were up before, and all are down now."""
     if None in (*before.values(), *after.values()):
         return UNCHECKED
     if left := [node for node, state in after.items() if state != "down"]:
@@ -78,7 +80,8 @@ def of_kill(before: States, after: States) -> Evidence:
 
 
 def of_pause(before: States, after: States) -> Evidence:
-    """Some nodes were up, and no process of any is running."""
+    """Judge a pause. It had an effect if some of its nodes were up before, and none is running
+    now."""
     if None in (*before.values(), *after.values()):
         return UNCHECKED
     if left := [node for node, state in after.items() if state == "running"]:
@@ -88,7 +91,8 @@ def of_pause(before: States, after: States) -> Evidence:
 
 
 def of_both(one: Evidence, other: Evidence) -> Evidence:
-    """A fault with two parts needs both."""
+    """Combine the evidence of a fault's two parts. The fault had an effect only if both parts
+    did."""
     for wanted in (False, None):
         if found := [each for each in (one, other) if each.had_effect is wanted]:
             return found[0]
@@ -96,7 +100,10 @@ def of_both(one: Evidence, other: Evidence) -> Evidence:
 
 
 def despite_writes(evidence: Evidence, writes: int) -> Evidence:
-    """Clients know better than the operating system: a node may be more than its processes."""
+    """Overrule the evidence if clients completed writes while all nodes should have been halted.
+
+    A node may be more than the processes that the operating system shows for it.
+    """
     if not writes:
         return evidence
     return Evidence(False, f"clients began and completed {writes} writes while no node should run")

@@ -1,4 +1,4 @@
-"""Links that are cut, lossy or slow. Each fault can affect any of the `SHAPES`."""
+"""Faults that cut links, or make them lossy or slow. `SHAPES` selects the affected links."""
 
 from __future__ import annotations
 
@@ -16,13 +16,13 @@ from jepsen.systems.system import System
 
 
 def one_way(sources: Iterable[int], targets: Iterable[int]) -> list[Link]:
-    """The links from each source to each target."""
+    """List the directed links from each source to each target."""
     targets = list(targets)
     return [(one, other) for one in sources for other in targets if one != other]
 
 
 def between(some: Iterable[int], others: Iterable[int]) -> list[Link]:
-    """The links between the two sides, in both directions."""
+    """List the links between two sets of nodes, in both directions."""
     some, others = list(some), list(others)
     return sorted({*one_way(some, others), *one_way(others, some)})
 
@@ -62,11 +62,12 @@ SHAPES: Final[dict[str, Callable[[Sequence[int]], list[Link]]]] = {
     "unplugged": lambda nodes: between(nodes[:1], [*nodes[1:], CLIENT]),
     "all": lambda nodes: between(nodes, nodes),
 }
-"""The affected links, given the nodes in random order; the first one may have a special role."""
+"""Each shape selects links, given the nodes in random order. The first node may have a special
+role."""
 
 
 OF_CLIENTS: Final = ("clients", "unplugged")
-"""The shapes with links to clients."""
+"""These entries of `SHAPES` include links between a node and the clients."""
 HITS: Final[dict[Effect, str]] = {
     "cut": "stopped",
     "slow": "delayed",
@@ -76,7 +77,8 @@ HITS: Final[dict[Effect, str]] = {
 
 
 class TrafficEffect:
-    """What an effect does to the traffic on some links from now on."""
+    """Counts the packets that an effect hits on some links after its creation, as evidence of a
+    fault."""
 
     def __init__(self, system: System, effect: Effect, links: Sequence[Link]) -> None:
         self._hits = partial(system.links.hits, effect, links)
@@ -93,7 +95,7 @@ class TrafficEffect:
 
 
 class PartitionFault(Fault):
-    """Some links are cut."""
+    """A network partition: the links of one of the `SHAPES` are cut."""
 
     variants = SHAPES
     effect: ClassVar[Effect] = "cut"
@@ -114,7 +116,7 @@ class PartitionFault(Fault):
         return [shape, *nodes]
 
     def steps(self, links: list[Link], random: Random) -> list[list[Link]]:
-        """The affected links in each step; the steps repeat."""
+        """Return the links to disturb in each step. The steps repeat until the fault ends."""
         return [links]
 
     def change(self, system: System) -> None:

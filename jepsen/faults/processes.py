@@ -1,4 +1,4 @@
-"""Killed, paused and restarted nodes."""
+"""Faults that kill, pause and restart nodes."""
 
 from __future__ import annotations
 
@@ -15,11 +15,12 @@ from jepsen.links.links import Effect
 from jepsen.systems.system import System
 
 ALONE_S: Final = 0.3
-"""Shorter than the time in which a node notices that the others do not answer."""
+"""A frozen node runs cut off for this many seconds: too short to notice that its peers are
+silent."""
 
 
 class NodeFault(Fault):
-    """A fault of some nodes."""
+    """The base of faults that hit one node, a minority, a majority or all nodes."""
 
     variants = GROUPS
 
@@ -40,7 +41,8 @@ class NodeFault(Fault):
 
 
 def kill(system: System, nodes: list[int], how: Callable[[int], None] | None = None) -> Evidence:
-    """End these nodes, by default with `System.kill`."""
+    """Stop these nodes with `how`, by default `System.kill`, and return evidence that they are
+    down."""
     before = states(system, nodes)
     for node in nodes:
         (how or system.kill)(node)
@@ -48,7 +50,7 @@ def kill(system: System, nodes: list[int], how: Callable[[int], None] | None = N
 
 
 class Kill(NodeFault):
-    """`kill -9` of some nodes."""
+    """Kills some nodes with SIGKILL."""
 
     def inject(self, system: System, nodes: list[int]) -> None:
         self._evidence = kill(system, nodes)
@@ -58,7 +60,7 @@ class Kill(NodeFault):
 
 
 class PauseFault(Kill):
-    """SIGSTOP of some nodes: their connections stay open, but nothing is answered."""
+    """Pauses some nodes with SIGSTOP: their connections stay open, but nothing is answered."""
 
     def inject(self, system: System, nodes: list[int]) -> None:
         self._before = states(system, nodes)
@@ -87,7 +89,8 @@ class PauseKillFault(PauseFault):
 
 
 class Isolation(NodeFault):
-    """Nodes are cut off from the others. Subclasses define their end."""
+    """The base of faults that cut some nodes off from the others, and act on them just before the
+    heal."""
 
     effect: ClassVar[Effect] = "cut"
 
@@ -112,11 +115,12 @@ class Isolation(NodeFault):
         system.links.disturb("cut", (), cause=self)
 
     def before_heal(self, system: System, nodes: list[int]) -> None:
-        """Called while the nodes are still cut off."""
+        """Act on the isolated nodes at the end of the fault, while they are still cut off."""
         raise NotImplementedError
 
     def evidence(self, system: System) -> Evidence:
-        """If all nodes are affected, there are no others to cut them off from."""
+        """Combine the evidence of the nodes and the links. If all nodes were hit, no link was
+        cut."""
         if self._traffic is None:
             return self._evidence
         return of_both(self._evidence, self._traffic.evidence())

@@ -1,4 +1,4 @@
-"""Partitions that move to other nodes."""
+"""The fault that reassigns partitions to other nodes."""
 
 from __future__ import annotations
 
@@ -24,7 +24,8 @@ class Reassign(Fault):
         return system.no_reassignments
 
     def begin(self, system: System) -> Any:
-        """Returns the reason if the first request failed."""
+        """Request the first reassignment. Return a list with the reason if that failed, else an
+        empty one."""
         self._evidence = UNCHECKED
         self._before: dict[Hashable, set[int]] = {}
         return self._move(system)

@@ -1,4 +1,4 @@
-"""Changes of the cluster's members."""
+"""The fault that replaces a member of the cluster by a new, empty one."""
 
 from __future__ import annotations
 
@@ -21,7 +21,8 @@ class Replace(Fault):
         return system.no_replacements
 
     def begin(self, system: System) -> Any:
-        """Returns the node, and the reason if it has to wait until the heal."""
+        """Replace one node. Return it in a list, followed by the reason if it has to wait until the
+        heal."""
         node = system.disks.rotten  # the others must keep their data
         if node is None:
             node = shuffled(system, self.random, leader_first=False)[0]

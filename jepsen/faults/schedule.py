@@ -1,4 +1,4 @@
-"""When to inject which faults: rotating random subsets of the selected faults, or none of them."""
+"""Defines `Fault`, and schedules faults as rotating random subsets of the selected ones."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ AT_A_TIME: Final = 2.4
 """Average number of simultaneous faults, independent of the number of selected ones."""
 RECOVERY_S: Final = 6.0
 ALONE_S: Final = 4.0
-"""The duration of a fault that was named, and that the random schedule has left out."""
+"""A requested fault that the random schedule has left out runs alone for this many seconds."""
 LEADER_CUT_OFF: Final = "partition:one"
 FAILOVERS: Final = 3
 """The leader is cut off for this many failover times: the others have to elect, and then to take
@@ -31,11 +31,12 @@ class Fault:
     """A fault to inject into a system. `System.heal` ends it, unless it has its own `end`."""
 
     variants: ClassVar[Collection[str]] = ()
-    """The variants that can be selected; otherwise a random one is used each time."""
+    """The variants that a user can select. Without a selection, a random one is used each time."""
     changes_s: ClassVar[float] = inf
     """Interval of the calls to `change` during the fault."""
     effect: ClassVar[Effect | None] = None
-    """The effect on links, if any. A run has links that can be disturbed if a fault needs them."""
+    """What the fault does to links, if anything. A run only sets up faulty links if a fault needs
+    them."""
 
     def __init__(self, random: Random, variant: str = "") -> None:
         self.random = random
@@ -55,22 +56,25 @@ class Fault:
         """Continue a fault that has several steps."""
 
     def observe(self, system: System) -> None:
-        """Look at the effect, just before this fault and simultaneous ones end."""
+        """Collect evidence of the effect, just before this fault and the simultaneous ones end."""
 
     def end(self, system: System) -> None:
-        """End the parts that `heal` does not end."""
+        """Undo whatever `System.heal` does not undo. This is also called for a fault that is not in
+        force."""
 
     def evidence(self, system: System) -> Evidence:
-        """The effect since `begin`. Called after the heal."""
+        """Return whether the fault has had an effect since `begin`. This is called after the
+        heal."""
         return self._evidence
 
     def halted(self) -> Collection[int]:
-        """The nodes that do nothing from `begin` until `observe`."""
+        """Return the nodes that cannot do anything between `begin` and `observe`."""
         return ()
 
 
 class FaultSet(NamedTuple):
-    """A set of simultaneous faults."""
+    """One step of a schedule: after a calm of `after_s`, these faults last together for
+    `lasts_s`."""
 
     after_s: float
     faults: Sequence[str]
@@ -93,16 +97,20 @@ def at_pace(drawn: Iterable[FaultSet], pace: float) -> Iterator[FaultSet]:
 
 
 def failover(failover_s: float) -> FaultSet:
-    """Cut the leader off from its peers, but not from clients, until another one has taken over."""
+    """Schedule a partition that cuts the leader off from its peers for long enough to replace it.
+
+    Clients still reach the old leader.
+    """
     return FaultSet(CALM_S[0], [LEADER_CUT_OFF], FAILOVERS * failover_s)
 
 
 def each_alone(names: Sequence[str]) -> Iterator[FaultSet]:
-    """The faults that the random schedule has left out."""
+    """Schedule each of these faults once and alone, because the random schedule has left them
+    out."""
     return (FaultSet(CALM_S[0], [name], ALONE_S) for name in names)
 
 
 def in_turn(names: Sequence[str], lasts_s: float) -> Iterator[FaultSet]:
-    """Each fault once and alone, with time to recover, to observe its own effect."""
+    """Schedule each fault once and alone, with time to recover, so that its own effect shows."""
     for number, name in enumerate(names):
         yield FaultSet(RECOVERY_S if number else CALM_S[0], [name], lasts_s)

@@ -16,18 +16,19 @@ GROUPS: Final[dict[str, Callable[[int], int]]] = {
     "majority": lambda nodes: nodes // 2 + 1,
     "all": lambda nodes: nodes,
 }
-"""The number of affected nodes, given the number of all nodes."""
+"""Each entry computes how many nodes a fault affects, given the size of the cluster."""
 
 
 def shuffled(system: System, random: Random, leader_first: bool) -> list[int]:
-    """All nodes in random order. The leader comes first if requested, else every other time."""
+    """Return all nodes in random order, with the leader first if requested, and else half of the
+    time."""
     nodes = random.sample(system.nodes, len(system.nodes))
     leader = system.leader() if random.random() < 0.5 or leader_first else None
     return sorted(nodes, key=lambda node: node != leader)
 
 
 def leaders(system: System) -> Mapping[Hashable, int | None]:
-    """The leader of each partition, or else that of the whole system."""
+    """Return the leader of each partition, or else the whole system's leader under the key None."""
     with suppress(Failed, Unknown):
         if hasattr(system, "current_leaders"):
             return system.current_leaders()

@@ -1,4 +1,4 @@
-"""Transfers of leadership between healthy nodes."""
+"""The fault that transfers leadership between healthy nodes."""
 
 from __future__ import annotations
 
@@ -22,10 +22,11 @@ class TransferFault(Fault):
         return system.no_transfers
 
     def begin(self, system: System) -> Any:
-        """Returns the first node, and the reason if the transfer failed."""
+        """Ask the leader to hand over. Return it in a list, followed by the reason if the request
+        failed."""
         self._evidence = UNCHECKED
         self._asked: dict[Hashable, int] = {}
-        """The former leaders of what should have moved."""
+        """Maps each partition whose leadership should have moved to its former leader."""
         return self._transfer(system)
 
     def change(self, system: System) -> None:

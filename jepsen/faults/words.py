@@ -41,7 +41,10 @@ OF_CLIENTS: Final = {"kill-clients": "killed", "pause-clients": "paused"}
 
 
 def described(fault: str, whom: Any) -> str:
-    """Such as `node 1 cut off from 2 and 3`. Faults of other programs are shown as they are."""
+    """Describe a fault and its targets in words, such as `node 1 cut off from 2 and 3`.
+
+    An unknown fault, as in another program's history, is shown as it was recorded.
+    """
     with suppress(TypeError, ValueError, LookupError, AttributeError):
         if said := _described(fault, [whom] if isinstance(whom, int) else whom):
             return said
@@ -49,7 +52,10 @@ def described(fault: str, whom: Any) -> str:
 
 
 def of_row(faults: str, whom: str) -> str:
-    """The same for a row of the figure `availability`, which has joined simultaneous faults."""
+    """Describe in words the simultaneous faults in a row of the figure `availability`.
+
+    The row has their names, and their targets, joined by commas.
+    """
     with suppress(ValueError, SyntaxError, TypeError, RecursionError, MemoryError):
         pairs = zip(faults.split(", "), literal_eval(f"[{whom}]"), strict=True)
         return "; ".join(described(*pair) for pair in pairs)
@@ -75,7 +81,8 @@ def _described(fault: str, whom: Any) -> str | None:
 
 
 def _sides(shape: str, nodes: Sequence[int]) -> tuple[str, str, str]:
-    """The two ends of the links that `network.SHAPES` selects, and a remark."""
+    """Describe both ends of the links that a shape of `network.SHAPES` selects, and add a
+    remark."""
     first, others, half = _nodes(nodes[:1]), _listed(nodes[1:]), len(nodes) // 2 + 1
     minority = GROUPS["minority"](len(nodes))
     link = first, _listed(nodes[1:2]), ""

@@ -1,4 +1,4 @@
-"""The interface of a node's machine, and this machine as one."""
+"""The interface of the machine that runs a node, and its implementation for the local machine."""
 
 from __future__ import annotations
 
@@ -20,39 +20,46 @@ OUTPUT_BYTES_MAX: Final = 1 << 20
 
 
 class NodeProcess(Protocol):
-    """The first process of a node, and all that it has started."""
+    """A handle on the first process of a node, and on all processes that descend from it."""
 
     pid: int
 
     def poll(self) -> int | None:
-        """The exit code of the first one, without waiting."""
+        """Return the exit code of the node's first process, or None if it is still running."""
 
     def wait(self, seconds: float) -> None:
-        """Wait at most this long for the end of the first one."""
+        """Wait at most this many seconds for the node's first process to exit."""
 
     def signal(self, name: str) -> None:
-        """Send a signal, such as SIGTERM, to its process group."""
+        """Send a signal, such as SIGTERM, to the process group of the node's first process."""
 
     def pause(self) -> None:
-        """See `ProcessTree`."""
+        """Stop all of the node's processes with SIGSTOP, and wait until they have stopped."""
 
     def resume(self) -> None:
-        """See `ProcessTree`."""
+        """Resume all of the node's processes with SIGCONT."""
 
     def kill(self) -> bool:
-        """False if some are left: another user's, or hung in the kernel."""
+        """Kill all of the node's processes.
+
+        Return False if some survive, because they belong to another user or hang in the kernel.
+        """
 
     def state(self) -> State | None:
-        """None if the machine cannot be asked."""
+        """Return whether the node is running, paused or down; None if its machine cannot be
+        reached."""
 
 
 class Host(Protocol):
-    """Paths are those of the run, which another machine translates. Methods raise Unsuitable."""
+    """The machine on which a node runs. The methods may raise Unsuitable.
+
+    Paths are given as they are on the machine of the run. A remote host translates them.
+    """
 
     is_local: bool
 
     def has(self, program: str) -> bool:
-        """Whether the program is in the PATH."""
+        """Return whether the program is in the machine's PATH."""
 
     def upload(self, path: Path) -> None:
         """Make a file or directory from outside the run's directory available to commands."""
@@ -61,7 +68,8 @@ class Host(Protocol):
         """At the end, fetch the files that match, such as `1/logs/*`, into the run's directory."""
 
     def execute(self, command: Sequence[str]) -> tuple[int, str]:
-        """Run a command to its end, in the run's directory. Its exit code and its output."""
+        """Run a command in the run's directory until it exits, and return its exit code and
+        output."""
 
     def launch(self, command: Sequence[str], environment: Mapping[str, str]) -> NodeProcess:
         """Start the node, with these additional variables. Its output is added to its log."""
@@ -70,7 +78,7 @@ class Host(Protocol):
         """Delete a directory."""
 
     def close(self) -> None:
-        """Called once, after the node's end."""
+        """Release the machine. This is called once, after the node has stopped."""
 
 
 class LocalProcess:
@@ -101,24 +109,25 @@ class LocalProcess:
 
 
 class LocalHost:
-    """This machine as a `Host`."""
+    """The `Host` of a node that runs on the same machine as the suite."""
 
     is_local = True
 
     def __init__(
         self, reaper: Reaper, directory: Path, log: Path, enter: Sequence[str] = ()
     ) -> None:
-        """`enter`: see `Links`."""
+        """`enter` is a prefix for each command, such as one that enters the node's network
+        namespace."""
         self._reaper, self._directory, self._log, self._enter = reaper, directory, log, enter
 
     def has(self, program: str) -> bool:
         return shutil.which(program) is not None
 
     def upload(self, path: Path) -> None:
-        """It is here."""
+        """Do nothing, since the file is already on this machine."""
 
     def collect(self, pattern: str) -> None:
-        """They are here."""
+        """Do nothing, since the files are already in the run's directory."""
 
     def execute(self, command: Sequence[str]) -> tuple[int, str]:
         with tempfile.TemporaryFile() as output:
@@ -144,4 +153,4 @@ class LocalHost:
         shutil.rmtree(path, ignore_errors=True)
 
     def close(self) -> None:
-        """Nothing is left to do."""
+        """Do nothing, since a local host holds no resources of its own."""

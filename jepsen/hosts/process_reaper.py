@@ -26,15 +26,16 @@ _NODE: Final = f'mark=$(($1 + $$)); shift; {MARKER}; echo "also $$" >&0; exec "$
 
 
 class Reaper:
-    """A process that notices when this one ends, and then kills the remaining nodes.
+    """A helper process that kills the remaining nodes when the run's process exits.
 
-    It reads a pipe from this process. A new node also has this pipe until it has registered itself,
-    so no node can survive, whenever this process is killed.
+    The helper reads a pipe from the run, and acts when the pipe closes. A new node holds this pipe
+    open too, until it has registered itself. So no node can survive, at whatever moment the run is
+    killed.
     """
 
     def __init__(self, base: int = 0) -> None:
         self._base = base or (1 + secrets.randbits(29)) << 32
-        """A node's marker is this plus the id of its first process."""
+        """A node's marker (see `process_tree`) is this number plus the id of its first process."""
         kill = [sys.executable, "-I", process_tree.__file__, str(self._base)]
         self._process = subprocess.Popen(
             ["/bin/sh", "-c", _REAPER, "sh", *kill],
@@ -62,15 +63,17 @@ class Reaper:
         )
 
     def tree(self, pid: int) -> ProcessTree:
-        """All processes of a node that `start` has returned."""
+        """Return the tree of all processes of a node, given the id of the process that `start`
+        returned."""
         return ProcessTree(pid, self._base + pid)
 
     def keep(self, nodes: Iterable[int]) -> None:
-        """Set the nodes that are still running."""
+        """Replace the reaper's list of running nodes by these process ids."""
         self._tell(" ".join(["only", *map(str, nodes)]))
 
     def forget(self, node: int) -> None:
-        """The node has ended, and another process may get its id."""
+        """Drop a node that has exited from the reaper's list, since another process may get its
+        id."""
         self._tell(f"gone {node}")
 
     def _tell(self, line: str) -> None:

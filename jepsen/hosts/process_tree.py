@@ -1,11 +1,12 @@
-"""All processes of a node, also those in other groups and sessions, like PostgreSQL's.
+"""Finds and signals all processes of a node, even those in other groups and sessions.
 
-They are the process group of its first process, and all descendants. An orphan is found by its
-marker: the limit on file locks, which Linux ignores and hands down. Unlike the environment, it is
-not cleared or overwritten with a title. Without /proc, `ps` lists the processes, and there is no
-marker.
+PostgreSQL, for example, has such processes. A node consists of the process group of its first
+process, and all descendants. An orphan is found by its marker: a unique number set as its limit on
+file locks, which Linux does not enforce but children inherit. Unlike the environment, the limit is
+not cleared or overwritten with a process title. Without /proc, `ps` lists the processes, and there
+is no marker.
 
-This module runs alone, when a run has been killed, so it only uses the standard library:
+This module runs alone when a run has been killed, so it only uses the standard library:
 
     python process_tree.py MARK_BASE PID...
 """
@@ -25,21 +26,24 @@ from typing import Final, Literal, NamedTuple
 
 State = Literal["running", "paused", "down"]
 MARKER: Final = '{ ulimit -S -w "$mark" || ulimit -S -x "$mark"; } 2>/dev/null'
-"""Marks a shell, and all that it starts. dash and bash have different letters."""
+"""This shell code sets the marker on a shell and all that it starts. dash and bash name the limit
+by different letters."""
 SIGNAL_S: Final = 5.0
 """How long to wait for the effect of a signal."""
 BRIEF_STOP_S: Final = 0.5
 """Processes of other users never stop, and must not delay a SIGTERM for long."""
 POLL_S: Final = 0.005
 _STILL: Final = frozenset("TtDZ")
-"""Stopped; waiting in the kernel, which a process with a pending SIGSTOP does not leave; ending."""
+"""A process in one of these states makes no progress: it is stopped (T, t), is a zombie (Z), or
+waits in the kernel (D), which it does not leave while a SIGSTOP is pending."""
 _RLIMIT_LOCKS: Final = 10
 _marking: Final = threading.Lock()
 
 
 @contextmanager
 def marking(marker: int) -> Iterator[None]:
-    """Like MARK, for the processes that this one starts in the block."""
+    """Set the marker on the processes that are started in the block, as `MARKER` does in a
+    shell."""
     with _marking, ExitStack() as stack:
         if sys.platform == "linux":
             before = resource.getrlimit(_RLIMIT_LOCKS)
@@ -65,7 +69,7 @@ def _read(path: str) -> str:
 
 
 def _processes() -> Iterator[_Process]:
-    """Those of this machine that have not ended."""
+    """Iterate over the processes of this machine that have not exited."""
     if not _read("/proc/self/stat"):
         command = ["ps", "-A", "-o", "pid=", "-o", "state=", "-o", "ppid=", "-o", "pgid="]
         listed = subprocess.run(command, capture_output=True, text=True, timeout=60, check=True)
@@ -80,8 +84,11 @@ def _processes() -> Iterator[_Process]:
 
 
 class _Census:
-    """All processes with their limits. Threads that ask during one look share the next, so that
-    ending a thousand trees does not take a thousand looks."""
+    """Lists all processes with their resource limits, and shares each scan between threads.
+
+    Threads that ask during one scan share the next, so that killing a thousand trees does not take
+    a thousand scans.
+    """
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
@@ -89,6 +96,7 @@ class _Census:
         self._found: dict[_Process, str] = {}
 
     def take(self) -> dict[_Process, str]:
+        # A scan that began before this call may miss new processes, so only a later one will do.
         too_old = self._begun
         with self._lock:
             if self._completed <= too_old:
@@ -102,7 +110,7 @@ _census: Final = _Census()
 
 
 def is_stopped(pid: int) -> bool:
-    """Whether a signal has stopped this one process."""
+    """Return whether a signal has stopped this one process."""
     return any(each.pid == pid and each.state in "Tt" for each in _processes())
 
 
@@ -113,7 +121,8 @@ def _send(pids: Iterable[int], number: int) -> None:
 
 
 class ProcessTree:
-    """The processes that descend from `root`, the leader of a process group. It may have ended."""
+    """The processes that descend from `root`, the leader of a process group, which may have
+    exited."""
 
     def __init__(self, root: int, marker: int) -> None:
         self._root = root
@@ -121,11 +130,12 @@ class ProcessTree:
         self._included: set[int] = set()
 
     def include(self, *pids: int) -> None:
-        """These belong to it for as long as they run, even without its group and marker."""
+        """Count these processes as part of the tree while they run, even without its group and
+        marker."""
         self._included.update(pids)
 
     def _members(self) -> dict[int, str]:
-        """Their states by pid, parents first."""
+        """Return the state of each process of the tree by its id, parents first."""
         found: dict[int, str] = {}
         limits = _census.take()
         others = [each for each in limits if each.group]
@@ -143,7 +153,7 @@ class ProcessTree:
         )
 
     def state(self) -> State:
-        """`running` if any process is."""
+        """Return `down` if no process is left, `paused` if all are stopped, and else `running`."""
         states = set(self._members().values())
         if not states:
             return "down"
@@ -171,19 +181,22 @@ class ProcessTree:
             time.sleep(POLL_S)
 
     def resume(self) -> None:
-        """Send SIGCONT."""
+        """Resume all processes of the tree with SIGCONT, children first."""
         _send(reversed(self._members()), signal.SIGCONT)
 
     def terminate(self) -> None:
-        """Send SIGTERM. All are stopped meanwhile, or a child that is just forked would miss it."""
+        """Send SIGTERM to all processes. They are stopped meanwhile, or a new child could miss the
+        signal."""
         members = self._stop(BRIEF_STOP_S)
         self.include(*members)
         _send(members, signal.SIGTERM)
         _send(reversed(members), signal.SIGCONT)
 
     def kill(self) -> None:
-        """Send SIGKILL, and wait for its effect. All are stopped first, so that none forks, or sees
-        another one end."""
+        """Send SIGKILL to all processes, and wait until they are gone.
+
+        All are stopped first, so that none forks, or reacts to the exit of another.
+        """
         members = self._stop()
         deadline = time.monotonic() + SIGNAL_S
         while members and time.monotonic() < deadline:

@@ -1,6 +1,6 @@
-"""A relay that parses Kafka's protocol: requests fail, responses get lost, APIs are slow.
+"""A relay that parses Kafka's protocol, in order to fail or delay requests and to lose responses.
 
-`RequestFaults` has the planned faults, for any connection. So a client can receive every error
+`RequestFaults` holds the planned faults, for any connection. So a client can receive every error
 without a broker that really has the problem.
 """
 
@@ -22,21 +22,23 @@ from partitions.security import ANONYMOUS
 from partitions.wire import ApiKey
 
 REQUEST_BYTES_MAX: Final = 100 * 1024 * 1024
-"""Kafka's default (socket.request.max.bytes)."""
+"""This is Kafka's default for `socket.request.max.bytes`."""
 AGAIN: Final = ErrorCode.NOT_ENOUGH_REPLICAS
-"""An error on which clients retry."""
+"""The relay answers with this error when it wants the client to retry."""
 
 
 @dataclass(slots=True)
 class _RequestFault:
     error: ErrorCode | None
-    """None: the broker executes the request, and the response is lost."""
+    """The error to answer with. With None, the broker executes the request, and the response is
+    lost."""
     times: float
     was_met: bool = False
 
 
 class RequestFaults:
-    """Faults for the requests of all connections. Thread-safe."""
+    """The planned faults for Kafka requests, shared by all connections. The methods are
+    thread-safe."""
 
     def __init__(self) -> None:
         self.seen = Counter[int]()
@@ -72,23 +74,24 @@ class RequestFaults:
             self._delays_s.clear()
 
     def forget_clients(self) -> None:
-        """Count the clients' requests from zero."""
+        """Reset the count of requests per client id, which `requests_without` reports."""
         with self._lock:
             self._clients.clear()
 
     def requests_without(self, client_id: str) -> int:
-        """The number of requests of all other clients."""
+        """Return how many requests all clients other than `client_id` have sent."""
         with self._lock:
             return self._clients.total() - self._clients[client_id]
 
     def unmet(self) -> list[str]:
-        """The APIs with a fault that no request has met."""
+        """List the APIs that have a planned fault which no request has triggered yet."""
         with self._lock:
             waiting = self._faults.items()
             return [ApiKey(key).name for key, left in waiting if left and not left[-1].was_met]
 
     def next_fault(self, key: int, client_id: str = "") -> tuple[_RequestFault | None, float]:
-        """Called for each request: returns its fault, if any, and its delay."""
+        """Count a request, and return the fault to apply to it, if any, and its delay in
+        seconds."""
         with self._lock:
             self.seen[key] += 1
             self._clients[client_id] += 1
@@ -101,15 +104,15 @@ class RequestFaults:
 
 
 class _Open(NamedTuple):
-    """A request without a response so far."""
+    """A request that the client has not got a response to yet."""
 
     answer: bytes | None = None
-    """Our own response, which waits for the earlier ones."""
+    """The relay's own error response, which waits until all earlier requests are answered."""
     is_lost: bool = False
 
 
 class KafkaRelay:
-    """A `Relay` that applies an `RequestFaults` to one connection."""
+    """A `Relay` that applies the planned `RequestFaults` to one connection."""
 
     def __init__(self, request_faults: RequestFaults) -> None:
         self._request_faults = request_faults
@@ -137,7 +140,8 @@ class KafkaRelay:
             yield CLOSED
 
     def _answer(self) -> Iterator[RelayedChunk]:
-        """Our own responses that are due."""
+        """Yield the relay's own responses that no longer wait for an earlier response of the
+        broker."""
         while self._open and (answer := self._open[0].answer) is not None:
             self._open.popleft()
             yield RelayedChunk(answer, to_client=True)
@@ -162,10 +166,11 @@ class KafkaRelay:
         yield RelayedChunk(_sized(frame), to_client=False, after_s=after_s)
 
     def _follows_refused(self, body: wire.produce.ProduceRequest) -> bool:
-        """True if the preceding records were refused here, and have not been sent again.
+        """Return whether the relay refused this producer's preceding batch, and it has not been
+        resent.
 
-        A partition that has no state of their producer would accept these records. Then it could
-        not accept the earlier ones any more, and the client might consider them written.
+        A partition that has no state for the producer would accept the later batch. Then it could
+        not accept the earlier one any more, and the client might consider that one written.
         """
         return any(
             batch.base_sequence > 0 and self._refused.error_after(origin, batch)
@@ -173,7 +178,7 @@ class KafkaRelay:
         )
 
     def _refuse(self, frame: bytes, error: ErrorCode) -> bytes:
-        """A response with this error for every part of the request."""
+        """Build a response in which every part of the request has this error."""
         header, body = wire.decode_request(frame)
         if isinstance(body, wire.produce.ProduceRequest):
             for origin, batch in _batches(body):
@@ -187,7 +192,7 @@ class KafkaRelay:
 
 
 def _batches(body: wire.produce.ProduceRequest) -> Iterator[tuple[Origin, BatchHeader]]:
-    """The partitions of a Produce request, with their batches."""
+    """Yield each partition of a Produce request, with the header of its first batch."""
     for topic in body.topic_data:
         for part in topic.partition_data:
             if part.records and len(part.records) >= HEADER_BYTES:
@@ -198,7 +203,7 @@ def _batches(body: wire.produce.ProduceRequest) -> Iterator[tuple[Origin, BatchH
 
 
 def _client_id(frame: bytes) -> str:
-    """Every request has it behind its API key, version and correlation id."""
+    """Read the client id, which follows the API key, version and correlation id in a request."""
     size = int.from_bytes(frame[8:10], signed=True)
     return bytes(frame[10 : 10 + size]).decode(errors="replace")
 

@@ -14,16 +14,17 @@ class Kind(NamedTuple):
     missing: Callable[[], str | None]
     """Returns the reason if this machine cannot have such links, else None."""
     lacks: Callable[[], Mapping[Effect, str]]
-    """Like `Links.lacks`, before there are any links."""
+    """Returns the effects that this kind of links cannot have, with reasons, without creating
+    links."""
     between: Callable[[int], AbstractContextManager[Links]]
-    """Creates links for this many nodes, for a block."""
+    """Creates links between this many nodes, as a context manager."""
 
 
 KINDS: Final = {
     namespaces.Switch.kind: Kind(namespaces.missing, namespaces.lacks, namespaces.open_switch),
     proxies.Proxies.kind: Kind(proxies.missing, proxies.lacks, proxies.open_proxies),
 }
-"""The default is the kind that supports most of the selected faults, or the first one of these."""
+"""By default, a run uses the kind that supports most of its faults. A tie goes to the first one."""
 
 
 @contextmanager

@@ -12,15 +12,20 @@ from jepsen.links.relay import PassThrough, Relay
 from raftlog.addresses import join
 
 CLIENT: Final = 254
-"""The number of the test itself, for all clients."""
+"""In a link, this node number stands for all clients, which run on the suite's own host."""
 Link = tuple[int, int]
-"""Sender and receiver: links have one direction."""
+"""A link is a pair of sender and receiver, so it has one direction."""
 Effect = Literal["cut", "slow", "loss", "reorder"]
-"""No packets arrive; or they are delayed, and reordered between connections; or three out of ten
-packets are lost, and TCP has to repeat them; or requests overtake each other in a connection."""
+"""What a fault can do to a link.
+
+- `cut`: no packets arrive.
+- `slow`: packets are delayed, and reordered between connections.
+- `loss`: three out of ten packets are lost, and TCP has to retransmit them.
+- `reorder`: requests overtake each other within a connection.
+"""
 EFFECTS: Final[tuple[Effect, ...]] = ("cut", "slow", "loss", "reorder")
 SLOW_S: Final = (0.0, 0.1)
-"""Minimum and maximum latency."""
+"""A slow link adds a latency between this minimum and maximum, in seconds."""
 
 
 class Links:
@@ -30,30 +35,33 @@ class Links:
     """
 
     kind: ClassVar[str | None] = None
-    """The name in `kinds`."""
+    """The name of this implementation in `kinds.KINDS` and in the results of a run."""
     is_local: ClassVar[bool] = True
-    """The nodes are on this machine."""
+    """Whether the nodes run on the same machine as the suite."""
 
     def __init__(self, reason: str = "") -> None:
-        """`reason`: why faults are not possible."""
+        """`reason` explains to the user why these links cannot have faults."""
         self._lacks: dict[Effect, str] = dict.fromkeys(EFFECTS, reason)
         self._disturbed: dict[tuple[Effect, Hashable], frozenset[Link]] = {}
         self._lock = Lock()
 
     def lacks(self) -> Mapping[Effect, str]:
-        """The unsupported effects, with the reasons."""
+        """Return the effects that these links cannot have, each with the reason."""
         return self._lacks
 
     def address(self, node: int) -> str:
-        """The address at which other nodes and clients reach the node."""
+        """Return the address at which other nodes and clients reach the node."""
         return "127.0.0.1"
 
     def listens(self, node: int) -> str:
-        """The address on which the node's process listens, with the same ports."""
+        """Return the address that the node's process binds.
+
+        Behind a proxy, it differs from `address`, but the ports are the same.
+        """
         return self.address(node)
 
     def listens_at(self, node: int, port: int) -> str:
-        """`listens` as host:port, with brackets for IPv6."""
+        """Return the node's listening address as host:port, with brackets for IPv6."""
         return join(self.listens(node), port)
 
     def publish(self, node: int, port: int, relay: Callable[[], Relay] = PassThrough) -> None:
@@ -63,21 +71,26 @@ class Links:
         """
 
     def enter(self, node: int) -> Sequence[str]:
-        """The prefix for commands that run on the node's host."""
+        """Return the words to put before a command so that it runs in the node's network."""
         return ()
 
     def host(self, node: int, directory: Path) -> Host | None:
-        """The node's machine, for a run in this directory; None if it is this one."""
+        """Return the node's remote machine for a run in this directory, or None if the node runs
+        locally."""
         return None
 
     def check(self) -> None:
-        """Raise Unsuitable if a machine is lost. It does not block."""
+        """Raise Unsuitable if the connection to a node's machine is lost. This does not block."""
 
     def started(self, node: int, pid: int) -> None:
         """Register the process of a node. Its children belong to the node too."""
 
     def disturb(self, effect: Effect, links: Iterable[Link], cause: Hashable = None) -> None:
-        """Set the links on which `cause` has this effect; it ends on all others."""
+        """Apply an effect to exactly these links on behalf of `cause`, replacing its earlier
+        selection.
+
+        Causes are independent: a link stays disturbed as long as any cause selects it.
+        """
         affected = frozenset(links)
         with self._lock:
             if affected != self._disturbed.get((effect, cause), frozenset()):
@@ -85,11 +98,13 @@ class Links:
                 self._apply()
 
     def hits(self, effect: Effect, links: Iterable[Link]) -> int | None:
-        """How many packets the effect has hit on these links so far; None if that is unknown."""
+        """Return how many packets the effect has hit on these links so far, or None if that is
+        unknown."""
         return None
 
     def is_bypassed(self) -> bool:
-        """True if it is known that no node has reached another one through the links so far."""
+        """Return True if it is known that no node has reached another one through the links so
+        far."""
         return False
 
     def _all(self, effect: Effect) -> frozenset[Link]:

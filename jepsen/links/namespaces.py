@@ -24,12 +24,13 @@ ACTIONS: Final[dict[Effect, str]] = {
     "loss": "numgen random mod 10 < 3 {count} drop",
     "slow": "{count}",
 }
-"""What happens to packets on the bridge. Its ports delay them."""
+"""The nftables action for each effect. `slow` only counts here: the bridge's ports add the
+delay."""
 NETEM_DELAY = "{0:g}ms {0:g}ms".format(sum(SLOW_S) / 2 * 1000)
-"""Average and variation."""
+"""The arguments of netem's `delay`: the average latency and its variation."""
 _SUBNETS = 256
 _PEERS = "peers"
-"""Counts all packets between nodes."""
+"""The nftables counter of this name counts all packets between nodes."""
 _TABLE = """
 table bridge faults {
   chain forward {
@@ -61,7 +62,7 @@ def missing() -> str | None:
 
 
 def lacks() -> dict[Effect, str]:
-    """The unsupported effects, with the reasons."""
+    """Return the effects that namespaces cannot have on this machine, each with the reason."""
     always: dict[Effect, str] = {"reorder": "only --links proxies can distinguish requests"}
     if shutil.which("tc") is None:
         return always | {"slow": "not installed: tc (Debian: iproute2)"}
@@ -72,7 +73,10 @@ def lacks() -> dict[Effect, str]:
 
 
 class Switch(Links):
-    """Hosts 1 to `hosts`, and this process as host CLIENT. Created by `open_switch`."""
+    """Links over a bridge between one network namespace per node. Create it with `open_switch`.
+
+    The nodes are the hosts 1 to `hosts`, and the suite's own process is the host CLIENT.
+    """
 
     kind = "namespaces"
 
@@ -132,7 +136,7 @@ class Switch(Links):
             self._slow = slow
 
     def _delays(self, host: int, slow: Iterable[Link]) -> Iterator[str]:
-        """Commands that delay packets to the host from some of the other hosts."""
+        """Yield the `tc` commands that delay the packets to this host on its slow links."""
         port = f"dev port{host}"
         yield f"qdisc replace {port} root noqueue"
         sources = [one for one, to in slow if to == host]
@@ -181,7 +185,7 @@ def _rule(effect: Effect, link: Link, source: str, destination: str) -> str:
 
 
 def _counted(name: str, source: str, destination: str, action: str) -> str:
-    """Commands for nftables. The counter outlasts the rule."""
+    """Return the nftables commands for a rule with a named counter, which outlasts the rule."""
     action = action.format(count=f"counter name {name}")
     return (
         f"add counter bridge faults {name}\n"
@@ -194,7 +198,8 @@ def _enter(pid: int) -> list[str]:
 
 
 def _free_subnet() -> int:
-    """The x of an unused network 198.18.x.0/24. These are reserved for tests (RFC 2544)."""
+    """Return an x for which 198.18.x.0/24 is unused. These networks are reserved for tests (RFC
+    2544)."""
     routes = _run(["ip", "-4", "route", "show", "table", "all"], "")
     start = os.getpid()
     free = [

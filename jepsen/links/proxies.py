@@ -34,12 +34,13 @@ def _has_aliases() -> bool:
 
 
 def lacks() -> dict[Effect, str]:
-    """The unsupported effects, with the reasons."""
+    """Return the effects that proxies cannot have, each with the reason."""
     return {"loss": "only links between network namespaces can lose packets, which needs root"}
 
 
 class Proxies(Links):
-    """Links through proxies. Created by `open_proxies`."""
+    """Links that lead through a TCP proxy for each port of a node. Create them with
+    `open_proxies`."""
 
     kind = "proxies"
 
@@ -78,7 +79,8 @@ class Proxies(Links):
         self._pids[node] = pid
 
     def hits(self, effect: Effect, links: Iterable[Link]) -> int:
-        """A packet is what a proxy has read at once, or a new connection."""
+        """Count the packets that an effect has hit. Each read of a proxy, or new connection, is a
+        packet."""
         return sum(self._directions[link].hits[effect] for link in links)
 
     def is_bypassed(self) -> bool:

@@ -1,7 +1,7 @@
 """TCP proxies that can hold back, delay and modify data, and answer in place of the server.
 
     with ProxyThread() as proxies:
-        proxy = proxies.open(("127.0.0.1", 0), ("127.0.0.1", 9092), Through)
+        proxy = proxies.open(("127.0.0.1", 0), ("127.0.0.1", 9092), PassThrough)
         ... clients connect to proxy.address ...
 
 A cut loses no data: connections stay open, and transmit the data after the heal. New connections
@@ -29,19 +29,19 @@ from raftlog.system import Address
 
 T = TypeVar("T")
 Delay = tuple[float, float]
-"""Minimum and maximum, in seconds."""
+"""The minimum and maximum of a random delay, in seconds."""
 NO_DELAY: Final = (0.0, 0.0)
 READ_BYTES: Final = 16 * 1024
 WAITING_MAX: Final = 256
-"""The number of pending reads per direction. At this limit, the proxy stops reading."""
+"""At most this many chunks wait in each direction of a connection. Then the proxy stops reading."""
 CONNECTIONS_MAX: Final = 1000
-"""The number of connections per proxy. Other clients wait in the kernel's queue."""
+"""A proxy serves at most this many connections. Other clients wait in the kernel's queue."""
 BACKLOG: Final = 128
 RETRY_S: Final = 0.05
 OVERTAKEN_S: Final = 0.05
-"""How long data waits for the next data, which overtakes it."""
+"""On a reordering link, a chunk waits this many seconds for a later chunk to overtake it."""
 RESET: Final = struct.pack("ii", 1, 0)
-"""For SO_LINGER: the client gets a connection reset."""
+"""With this value of SO_LINGER, closing a socket sends a connection reset."""
 log = logging.getLogger(__name__)
 
 
@@ -51,9 +51,11 @@ class Direction:
     def __init__(self) -> None:
         self.delay_s: Delay = NO_DELAY
         self.reorders = False
-        """Only possible if the relay separates the data into frames."""
+        """Whether chunks overtake each other. That needs a relay that splits the data into whole
+        frames."""
         self.hits = Counter[str]()
-        """How often data was `cut` off, `slow`, or overtaken (`reorder`)."""
+        """Counts how often data was held back (`cut`), delayed (`slow`) or overtaken
+        (`reorder`)."""
         self._healed = trio.Event()
         self._healed.set()
 
@@ -82,7 +84,7 @@ class Directions(NamedTuple):
     to_client: Direction
 
     async def until_healed(self) -> None:
-        """Wait until both directions are whole, which TCP needs to connect."""
+        """Wait until neither direction is cut, since TCP needs both to connect."""
         while any(direction.is_cut for direction in self):
             for direction in self:
                 await direction.until_healed()
@@ -93,7 +95,8 @@ def _undisturbed(_: Address) -> Directions:
 
 
 class DeliveryQueue:
-    """A queue of data for one side of a connection."""
+    """Queues the data for one side of a connection, and delivers it as the state of the link
+    allows."""
 
     def __init__(self, direction: Direction, stream: trio.abc.SendStream) -> None:
         self._direction = direction
@@ -108,6 +111,7 @@ class DeliveryQueue:
             self._direction.hits["slow"] += 1
         if self._direction.is_cut:
             self._direction.hits["cut"] += 1
+        # A random delay must not reorder a TCP stream: no chunk is due before the one ahead of it.
         self._due = max(self._due, due)
         await self._put.send((self._due, data))
 
@@ -128,7 +132,7 @@ class DeliveryQueue:
                 return
 
     async def _next(self) -> bytes | None:
-        """The next data, if it arrives soon."""
+        """Take the next chunk from the queue, or return None if none arrives within OVERTAKEN_S."""
         with trio.move_on_after(OVERTAKEN_S):
             return (await self._parts.receive())[1]
         return None
@@ -192,11 +196,12 @@ class Proxy:
         self._directions = directions
         self._socket: trio.socket.SocketType
         self._accepting: trio.CancelScope | None = None
-        """Set while the proxy listens."""
+        """This scope cancels the accept loop. It is None while the proxy does not listen."""
         self.address = listen
 
     async def run(self, task_status: trio.TaskStatus[None]) -> None:
-        """Run the proxy. It reports its start after its first check for the server."""
+        """Run the proxy until cancelled. It counts as started once it has checked that the server
+        listens."""
         await self._bind()
         try:
             self._look()
@@ -264,7 +269,7 @@ class Proxy:
 
 
 class ProxyThread:
-    """Runs any number of proxies in a thread, for a block."""
+    """A context manager that runs any number of proxies in one background thread."""
 
     def __enter__(self) -> ProxyThread:
         began: Future[trio.lowlevel.TrioToken] = Future()

@@ -1,4 +1,7 @@
-"""How a proxy handles the data of a connection. Pure: the proxy has the sockets and the clock."""
+"""The interface through which a proxy lets a relay inspect and modify a connection's data.
+
+A relay does no I/O: the proxy has the sockets and the clock.
+"""
 
 from __future__ import annotations
 
@@ -10,7 +13,7 @@ class RelayedChunk(NamedTuple):
     """Data to forward, in order with earlier data in the same direction."""
 
     data: bytes
-    """Empty: close the connection."""
+    """The bytes to forward. Empty data closes the connection."""
     to_client: bool
     after_s: float = 0.0
 
@@ -19,13 +22,13 @@ CLOSED: Final = RelayedChunk(b"", to_client=True)
 
 
 class Relay(Protocol):
-    """Handles the data of one connection."""
+    """Decides what a proxy forwards, to which side and when, for the data of one connection."""
 
     def from_client(self, data: bytes) -> Iterable[RelayedChunk]:
-        """Handle data from the client. It may be answered without contacting the server."""
+        """Return the chunks to send for data from the client. They may include a direct answer."""
 
     def from_server(self, data: bytes) -> Iterable[RelayedChunk]:
-        """Handle data from the server."""
+        """Return the chunks to send for data from the server."""
 
 
 class PassThrough:

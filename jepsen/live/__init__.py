@@ -1,8 +1,10 @@
-"""Runs with real processes and real time.
+"""Test runs with real processes and real time, as opposed to simulations.
 
 `runner` runs the clients of a workload while `nemesis` injects faults, and records the history.
 After the heal, each client continues until a write succeeds, and then reads all data. Clients and
-systems block, so they are called in threads.
+systems block, so they are called in threads. Meanwhile, `periodic_check` checks the history, and
+`leaders` watches for a change of leader.
 
-`fixture_brokers` has the brokers of the pytest plugin, with faults on request.
+`fixture_brokers` and `fixture_store` run the clusters of the pytest fixtures `kafka` and
+`metadata_store`, with faults on request.
 """

@@ -42,7 +42,7 @@ from partitions.wire import ApiKey
 E = TypeVar("E", bound=IntEnum)
 CALM_S: Final = (0.0, 1.0)
 LASTS_S: Final = (0.5, 3.0)
-"""Short, because tests are short."""
+"""Random faults last between these numbers of seconds: briefly, because tests are short."""
 
 
 class Brokers(Quorate):
@@ -75,12 +75,16 @@ class Brokers(Quorate):
         return self.chosen
 
     def knows_all(self, node: int) -> bool:
-        """True if the node serves and knows all other nodes."""
+        """Return whether the node answers Metadata requests, and lists all brokers in them."""
         answer = self._metadata(node)
         return answer is not None and len(answer.brokers) == len(self.nodes)
 
     def leader_of(self, topic: str, partition: int) -> int:
-        """Wait for a running leader of the partition. ValueError: the partition does not exist."""
+        """Wait for the partition to have a running leader, and return its node.
+
+        Raise ValueError if the partition does not exist, and Unsuitable if no leader appears in
+        time.
+        """
         running, deadline = self.running(), monotonic() + READY_S
         while monotonic() < deadline:
             for answer in filter(None, map(self._metadata, running)):
@@ -91,7 +95,7 @@ class Brokers(Quorate):
         raise Unsuitable(f"partition {partition} of {topic} has no leader to inject a fault into")
 
     def coordinator_of(self, group: str) -> int:
-        """Wait for a running coordinator of the group."""
+        """Wait for the consumer group to have a running coordinator, and return its node."""
         running, deadline = self.running(), monotonic() + READY_S
         while running and monotonic() < deadline:
             for node in running:
@@ -105,7 +109,7 @@ class Brokers(Quorate):
         raise Unsuitable(f"group {group!r} has no coordinator to inject a fault into")
 
     def _metadata(self, node: int) -> wire.metadata.MetadataResponse | None:
-        """The node's metadata of the cluster and of all topics, if it responds."""
+        """Request the metadata of all topics from a node. Return None if it does not respond."""
         return ask(Address(self.links.listens(node), self.clients[node]), Client.metadata)
 
 
@@ -138,16 +142,21 @@ class FaultInjector:
         self._brokers.request_faults.forget_clients()
 
     def traffic(self, own_client: str) -> tuple[int, list[str]]:
-        """See `Kafka.traffic`."""
+        """Return how many requests the test's clients sent, and the APIs whose faults none
+        triggered.
+
+        Requests with the fixture's client id, `own_client`, do not count.
+        """
         faults = self._brokers.request_faults
         return faults.requests_without(own_client), faults.unmet()
 
     def story(self) -> list[str]:
-        """The log of faults since the beginning of the test."""
+        """Return the log of the faults since the beginning of the test, one line for each event."""
         return self._story
 
     def note(self, what: str, whom: Any = "", error: Any = None) -> None:
-        """Log a fault, as `LiveNemesis` calls it; the call before the fault is ignored."""
+        """Log a fault or a heal. `LiveNemesis` also announces each with `whom` None, which is
+        ignored."""
         if whom is not None:
             text = "healed" if what == HEAL else f"{what} {whom}"
             self._story.append(f"{monotonic() - self._began:6.2f} s  {text}")
@@ -157,7 +166,8 @@ class FaultInjector:
         return self._begin(fault, self._brokers.leader_of(topic, partition))
 
     def begin_at_coordinator(self, fault: str, group: str) -> int:
-        """Inject a fault into the coordinator of a group."""
+        """Inject a fault into the coordinator of a consumer group, and return a number for
+        `end`."""
         return self._begin(fault, self._brokers.coordinator_of(group))
 
     def _begin(self, fault: str, node: int) -> int:
@@ -169,7 +179,7 @@ class FaultInjector:
         return number
 
     def end(self, number: int) -> None:
-        """End a fault. After the last one, return when all brokers serve."""
+        """End the fault with this number. If no other is left, wait until all brokers serve."""
         fault, _ = self._faults.pop(number, (None, None))
         if fault is None:
             return  # it was healed with all other faults
@@ -207,7 +217,7 @@ class FaultInjector:
 
 
 class Schedule:
-    """Random faults, drawn from a seed."""
+    """Injects random faults, drawn from a seed, into the fixture's brokers during a test."""
 
     def __init__(
         self, injector: FaultInjector, brokers: Brokers, faults: Sequence[str], seed: int

@@ -1,4 +1,4 @@
-"""The members of the fixture `metadata_store`, with faults on request."""
+"""The key-value store behind the pytest fixture `metadata_store`, with faults on request."""
 
 from __future__ import annotations
 
@@ -20,17 +20,20 @@ NODES: Final = (1, 2, 3)
 
 
 class StoreCluster:
-    """Three members in processes of their own, which are named by their addresses. Methods block,
-    and raise TimeoutError if the members do not get there."""
+    """A key-value store of three members, each in its own process and identified by its address.
+
+    The methods block, and raise TimeoutError if the members do not elect a leader in time.
+    """
 
     def __init__(self, system: StoreSystem, stack: ExitStack) -> None:
-        """`stack` closes the connections."""
+        """The connections to the members are closed when `stack` closes."""
         self.system = system
         self.addresses = [system.for_clients(node) for node in NODES]
-        """For the program that is tested."""
+        """The program under test connects to these addresses, which lead through links that can be
+        cut."""
         direct = [system.links.listens_at(node, system.clients[node]) for node in NODES]
         self.client = stack.enter_context(blocking.connect(*direct, timeout=READY_S))
-        """For the test itself: it is never cut off from a member."""
+        """A client for the test's own use, which is never cut off from a member."""
         self._members = {
             node: stack.enter_context(blocking.connect(address, timeout=READY_S))
             for node, address in zip(NODES, direct, strict=True)
@@ -39,7 +42,7 @@ class StoreCluster:
         """The members that each cut separates from the others."""
 
     def leader(self) -> str:
-        """The member that leads, once all that are not cut off agree on it."""
+        """Wait until all members that are not cut off agree on a leader, and return its address."""
         nodes = set(NODES).difference(*self._cuts.values())
         if 2 * len(nodes) <= len(NODES):
             raise ValueError("there is no leader while a majority of the members is cut off")
@@ -53,8 +56,11 @@ class StoreCluster:
         raise TimeoutError(f"the members elect no leader: see the logs in {self.system.directory}")
 
     def expire(self, what: str | SupportsInt) -> None:
-        """End a lease now, with its keys: this one, or that of the holder of a lock or an election,
-        or that of a key."""
+        """Expire a lease now, which deletes its keys.
+
+        `what` is a lease, the name of a lock or an election (for its holder's lease), or a key with
+        a lease.
+        """
         if isinstance(what, str):
             found = self.client.leader(what) or self.client.get(what)
             if found is None or not found.lease:
@@ -70,7 +76,11 @@ class StoreCluster:
         return self._cut(NODES[self.addresses.index(member)])
 
     def cut_off_clients(self) -> AbstractContextManager[object]:
-        """The same for the program that is tested: it reaches no member, and they go on."""
+        """Cut the program under test off from all members, until `heal` or the end of the `with`
+        statement.
+
+        The members still reach each other.
+        """
         return self._cut(CLIENT)
 
     def _cut(self, node: int) -> AbstractContextManager[object]:
@@ -85,7 +95,8 @@ class StoreCluster:
         self.system.links.disturb("cut", (), cut)
 
     def change_leader(self) -> str:
-        """Cut the leader off until the others have elected a new one, which is returned."""
+        """Cut the leader off until the others have elected a new one, and return the new one's
+        address."""
         with self.cut_off(self.leader()):
             self.leader()
         return self.leader()
@@ -99,7 +110,10 @@ class StoreCluster:
 
 @contextmanager
 def store_cluster(directory: Path) -> Iterator[StoreCluster]:
-    """A new, empty store, with its data and logs in `directory`. Raises Unsuitable."""
+    """Run a new, empty store for a block, with its data and logs in `directory`.
+
+    Raise Unsuitable if this machine cannot run the proxies between the members.
+    """
     if reason := missing():
         raise Unsuitable(reason)
     with open_proxies(len(NODES)) as links, ExitStack() as stack:

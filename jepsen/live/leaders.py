@@ -30,13 +30,15 @@ class LeaderChangeWatch:
         return bool(self._first)
 
     async def look(self) -> None:
-        """Ask once, while there is no fault."""
+        """Ask the system for its leaders once. Call this while no fault is in force."""
         if not self.has_changed:
             await trio.to_thread.run_sync(self._look)
 
     async def keep_looking(self) -> None:
-        """Ask during a fault: a former leader may lead again after the heal. A call that waits for
-        a paused node is abandoned, so that it does not prolong the fault."""
+        """Poll the leaders during a fault, since a former leader may lead again after the heal.
+
+        A call that waits for a paused node is abandoned, so that it does not prolong the fault.
+        """
         while not self.has_changed:
             await trio.sleep(LOOK_S)
             await trio.to_thread.run_sync(self._look, abandon_on_cancel=True)

@@ -18,16 +18,17 @@ from jepsen.systems.system import System
 
 
 class FaultWitness(Protocol):
-    """The clients of a run, as far as they show the effects of faults."""
+    """The nemesis's view of a run, whose clients help to show whether a fault had an effect."""
 
     def now_ns(self) -> int:
-        """The time of the history."""
+        """Return the nanoseconds since the beginning of the history."""
 
     def count_writes(self) -> Callable[[], int]:
-        """Returns a function that tells how many writes have begun and succeeded from now on."""
+        """Return a function that counts the writes which begin after this call, and succeed."""
 
     def saw(self, fault: str, whom: Any, began_ns: int, evidence: Evidence, /) -> None:
-        """Called for each fault after its heal, with its variant if one was selected."""
+        """Record a fault's evidence after its heal. `fault` includes the variant, if one was
+        selected."""
 
 
 class LiveNemesis:
@@ -59,7 +60,7 @@ class LiveNemesis:
         self._begun: dict[str, tuple[Any, int]] = {}
         """The targets and the times of the current faults."""
         self._writes: Callable[[], int] = int
-        """Counts the writes since all nodes have been halted."""
+        """Returns how many writes have succeeded since all nodes were halted. `int` returns 0."""
 
     async def run(self, fault_sets: Iterable[FaultSet]) -> None:
         """Run the schedule, until it ends or until cancelled."""
@@ -103,7 +104,11 @@ class LiveNemesis:
                 await trio.sleep_forever()
 
     def _halts_all(self) -> bool:
-        """`restart` resumes paused nodes, and `replace` starts one."""
+        """Return whether the current faults keep every node from running.
+
+        They do not if they include `restart`, which resumes paused nodes, or `replace`, which
+        starts one.
+        """
         halted = {node for name in self._begun for node in self._faults[name].halted()}
         starts = not self._begun.keys().isdisjoint(("restart", "replace"))
         return halted >= set(self._system.nodes) and not starts
@@ -117,6 +122,9 @@ class LiveNemesis:
         if not self.in_force:
             return
         with trio.CancelScope(shield=True):
+            # The order matters. Writes are counted and faults are observed while the faults are
+            # still in force. The faults end even if observing fails. Evidence is collected last,
+            # because some faults, such as `pause-kill`, only finish their work when they end.
             writes, self._writes = self._writes(), int
             begun, self._begun = self._begun, {}
             try:

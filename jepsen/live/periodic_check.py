@@ -16,7 +16,7 @@ from raftlog import launcher
 
 PAUSE_S: Final = 1.0
 SHARE: Final = 0.1
-"""The maximum share of time for checks. Each check reads the history from the beginning."""
+"""Checks may take at most this share of the time. Each one reads the history from the beginning."""
 log = logging.getLogger(__name__)
 
 

@@ -46,7 +46,7 @@ INVOKED_S: Final = 20.0
 BACK_S: Final = 8.0
 """The maximum time to wait for a system to accept writes before the next fault."""
 NOTICED_NS: Final = 250_000_000
-"""A write that takes this long during a fault shows its effect, if the system does not tell."""
+"""A write that takes this long shows that a fault had an effect, if there is no other evidence."""
 WATCH_S: Final = 2.0
 POLL_S: Final = 0.2
 BEFORE_HEAL: Final = "no fault now"
@@ -63,34 +63,36 @@ class LivePlan:
     seed: int
     clients: int = 5
     rate: float = 200.0
-    """Operations per second of all clients together."""
+    """The target rate of all clients together, in operations per second."""
     each_s: float | None = None
-    """Each fault in turn, for this many seconds, instead of a time limit."""
+    """If set, each fault runs once and alone for this many seconds, and the time limit is
+    ignored."""
     fail_fast: bool = False
-    """Stop at the first anomaly."""
+    """Whether the run stops at the first anomaly that a periodic check finds."""
     pace: float = 1.0
-    """See `at_pace`."""
+    """Scales the schedule: at a pace of 2, faults are twice as frequent and last half as long."""
     start_timeout_s: float | None = None
-    """How long a node may take to serve after a start, if not as long as the system says."""
+    """How many seconds a node may take to serve after a start. With None, the adapter decides."""
     are_named: bool = True
-    """The user has named the faults, so each one has to be injected."""
+    """Whether the user chose the faults by name. If so, each one has to be injected at least
+    once."""
 
 
 @dataclass(slots=True)
 class RunProgress:
-    """The state of a run, to display."""
+    """The current state of a live run, for the progress display."""
 
     ended: Counter[str] = field(default_factory=Counter)
     """The number of completed operations by outcome."""
     faults: list[str] = field(default_factory=list)
-    """The current faults."""
+    """Describes each fault that is in force now."""
     phase: str = BEFORE_HEAL
     anomalies: Mapping[str, int] = field(default_factory=dict)
     """The anomalies found so far, by periodic checks."""
 
 
 Watch = Callable[[RunProgress], None]
-"""Called regularly with the progress."""
+"""A callback that the run calls regularly with its progress."""
 
 
 class LiveRun(RunContext):
@@ -104,42 +106,50 @@ class LiveRun(RunContext):
         note: Callable[[Op], None],
         directory: Path | None = None,
     ) -> None:
-        """`note` stores the history, which is checked periodically if there is a directory."""
+        """`note` stores each operation of the history.
+
+        If the run's `directory` is given, the history in it is checked periodically.
+        """
         super().__init__(workload, plan.rate / plan.clients, note)
         self.recovery_s = max(self.recovery_s, plan.start_timeout_s or 0)
         self.progress = RunProgress()
         self.stuck = False
-        """A client could not write after the heal."""
+        """Whether a client was still unable to write long after the heal."""
         self.effects: list[dict[str, Any]] = []
-        """See `evidence.EFFECTS`."""
+        """Each injected fault has a row here that says whether it had an effect
+        (`evidence.row`)."""
         self.client_nodes: list[int] = []
-        """The node of each process, by its number."""
+        """The node that each client process used, indexed by the process number."""
         self._missing = dict.fromkeys(plan.faults if plan.are_named else ())
-        """The named faults that have not had their turn."""
+        """The faults that the user requested, and that have not been injected properly yet."""
         self._random_until_ns = inf
-        """The time limit, while the random faults run."""
+        """The history's time at which the random faults end. It is infinite while they are not
+        running."""
         self._leaders = LeaderChangeWatch(system)
         self._has_failed_over = True
         """False if a failover was due, and there was no leader to cut off."""
         self._recent: set[int | str] = set()
-        """The processes that have invoked an operation since `count_writes`."""
+        """The client processes that have invoked an operation since the last call of
+        `count_writes`."""
         self._writes = 0
         self._writing: dict[int | str, int] = {}
-        """When each process began the write that it waits for."""
+        """For each process that is waiting for a write, the time at which it invoked that write."""
         self._noticed_ns = -1
-        """When an operation last failed, or a write was slow."""
+        """The last time at which clients noticed trouble: an operation failed, or a write was
+        slow."""
         self._plan = plan
         self._system = system
         self._random = Random(plan.seed)
         self._nodes: dict[int, int] = {}
-        """The node of each client."""
+        """Maps each client's number to the node that it currently uses."""
         self._began_ns = time.monotonic_ns()
         self._directory = directory
         self._enough = trio.CancelScope()
         self._wrote = trio.Event()
 
     def go(self, watch: Watch) -> None:
-        """Run until all data has been read, or until the time limit for this."""
+        """Run the workload and the faults, then the final reads, and report the progress to
+        `watch`."""
         try:
             trio.run(self._watched, watch)
         except BaseExceptionGroup as error:  # `LiveNemesis` has healed all faults
@@ -214,7 +224,8 @@ class LiveRun(RunContext):
         await trio.sleep(seconds)
 
     def new_client(self, number: int) -> AsyncClient:
-        """Clients prefer different nodes; after the heal, only nodes that are still up."""
+        """Create a client. Clients are spread over the nodes; after the heal, over those still
+        up."""
         nodes, ended = self._system.nodes, self._ended()
         nodes = [node for node in nodes if node not in ended] or nodes
         node = self._nodes[number] = nodes[number % len(nodes)]
@@ -226,7 +237,8 @@ class LiveRun(RunContext):
         return self._nodes[number] in self._ended()
 
     def _ended(self) -> set[int]:
-        """The nodes that are damaged permanently: the heal has restarted all others."""
+        """Return the nodes that are down for good after the heal, which has restarted all
+        others."""
         return {node for node, _ in self._system.ended()} if self.healed else set()
 
     def record(self, kind: str, process: int | str, wanted: Invocation, error: Any = None) -> None:
@@ -275,7 +287,8 @@ class LiveRun(RunContext):
             await nemesis.run(at_pace(each_alone(list(self._missing)), plan.pace))
 
     async def _has_leader(self, failover_s: float) -> bool:
-        """Nodes that serve may still be in their first election."""
+        """Wait up to `failover_s` for a leader, since nodes that serve may still be in their first
+        election."""
         with trio.move_on_after(failover_s):
             while await trio.to_thread.run_sync(leader_of, self._system) is None:  # noqa: ASYNC110
                 await trio.sleep(POLL_S)
@@ -283,7 +296,8 @@ class LiveRun(RunContext):
         return False
 
     def figures(self) -> dict[str, Any]:
-        """What the run has seen of its faults, and its history does not show."""
+        """Return the verdict's figures on what the faults achieved, which the history does not
+        show."""
         figures, untested = evidence.figures(self.effects), []
         has_peers = len(self._system.nodes) > 1
         if self._missing:
@@ -306,17 +320,20 @@ class LiveRun(RunContext):
         return figures
 
     def count_writes(self) -> Callable[[], int]:
-        """See `FaultWitness`."""
+        """Return a function that counts the writes which begin after this call, and succeed."""
         self._recent, self._writes = set(), 0
         return lambda: self._writes
 
     def saw(self, fault: str, whom: Any, began_ns: int, found: evidence.Evidence, /) -> None:
-        """See `FaultWitness`."""
+        """Record whether a healed fault had an effect. Without other evidence, disturbed clients
+        count."""
         is_waiting = any(self.now_ns() - each >= NOTICED_NS for each in self._writing.values())
         if found.had_effect is None and (is_waiting or self._noticed_ns >= began_ns):
             found = evidence.Evidence(True, "operations of clients failed or waited")
         kind = fault.partition(":")[0]
         self.effects.append(evidence.row(kind, whom, began_ns, found))
+        # A fault without an effect stays missing, and runs again alone, if it had no fair chance:
+        # the time limit cut it short, or another fault may have taken its nodes down first.
         is_cut_short = self.now_ns() >= self._random_until_ns
         are_mixed = len(self._plan.faults) > 1 and self._random_until_ns < inf
         may_have_met_another = are_mixed and kind in ALWAYS_EFFECTIVE
@@ -329,7 +346,7 @@ class LiveRun(RunContext):
             await self._wrote.wait()
 
     def _done_to_nodes(self, fault: str, whom: Any, error: Any = None) -> None:
-        """Record a fault; see `LiveNemesis`."""
+        """Record a fault or a heal in the history, as an operation of the nemesis."""
         self.record(INFO, NEMESIS, (fault, whom), error)
 
 
@@ -371,11 +388,13 @@ class _InThreads:
         return value if result is None and self._is_echo(f) else result
 
     def _is_echo(self, f: str) -> bool:
-        """Whether the operation's result only repeats its value, and so may be left out."""
+        """Return whether the operation's result only repeats its value, so that a client may return
+        None."""
         return f in self._results and self._results[f].request == self._results[f].example
 
     async def close(self) -> None:
-        """The wait has a limit: after a broker's restart, librdkafka may never finish closing."""
+        """Close the client, with a time limit: after a broker's restart, librdkafka may never
+        finish."""
         if not self._abandoned:
             with trio.move_on_after(INVOKED_S) as limit:
                 limit.shield = True
@@ -390,6 +409,9 @@ class _InThreads:
             client.close()
 
     def _close_abandoned(self) -> None:
-        """A consumer would go on sending heartbeats, so its group could not be deleted."""
+        """Close an abandoned client once its call returns.
+
+        A consumer would otherwise go on sending heartbeats, and its group could not be deleted.
+        """
         with suppress(Exception):  # Its system may have been stopped since.
             self._close()

@@ -2,7 +2,8 @@
 
     python -m jepsen.mutants [--disk=DIRECTORY] [NAME]... -- ARGUMENTS OF QUORATE
 
-DIRECTORY belongs to a `jepsen.disks.disk.NodeDisk`.
+Each NAME is a mutant. DIRECTORY holds the fault flags and undo logs of a
+`jepsen.disks.disk.NodeDisk`.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Mutants: compaction."""
+"""Deliberate bugs in log compaction."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from partitions.storage.compaction.latest_positions import LatestPositions
 
 @mutant(fault=14)
 def drop_the_latest_value(patch: Patch) -> None:
-    """A compaction removes every record whose key it knows."""
+    """Compaction removes every record whose key it has indexed, even the latest one."""
     begin = LatestPositions.__init__
 
     def later(self: LatestPositions, start: int) -> None:
@@ -24,7 +24,7 @@ def drop_the_latest_value(patch: Patch) -> None:
 
 @mutant(fault=14)
 def drop_deletions_at_once(patch: Patch) -> None:
-    """The second compaction removes deletions, whatever `delete.retention.ms` is."""
+    """The second compaction removes tombstones, whatever `delete.retention.ms` is."""
     begin = CompactionFilter.__init__
 
     def hasty(self: CompactionFilter, latest: Any, aborted: Any, horizon: Any) -> None:

@@ -1,4 +1,4 @@
-"""Mutants: delay topics, and the last sequence numbers of their targets."""
+"""Deliberate bugs in delay topics, and in how their targets detect repeated deliveries."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from partitions.storage.states.producers import ProducerTable
 
 @mutant()
 def deliver_what_is_almost_due(patch: Patch) -> None:
-    """A batch also gets the records of the next 10 ms."""
+    """A delay topic also delivers the records that only become due within the next 10 ms."""
     due = DueIndex.due
 
     def early(self: DueIndex, now_ms: int, max_records: int, max_bytes: int) -> Due | None:
@@ -30,13 +30,14 @@ def deliver_what_is_almost_due(patch: Patch) -> None:
 
 @mutant()
 def let_retention_pass_waiting_records(patch: Patch) -> None:
-    """A delay topic's retention is that of any other topic."""
+    """Retention deletes records of a delay topic that have not been delivered yet."""
     patch.setattr(DelayPartition, "kept_from", lambda self: self.replica.high_watermark)
 
 
 @mutant()
 def go_on_before_the_target_commits(patch: Patch) -> None:
-    """A step is done as soon as its batch is sent."""
+    """A delay topic considers a batch delivered as soon as it is sent, before the target commits
+    it."""
     send = DelayedDeliveries.send
 
     def hasty(self: DelayedDeliveries, group: int, delay_topic_id: bytes, *rest: Any) -> None:
@@ -49,13 +50,14 @@ def go_on_before_the_target_commits(patch: Patch) -> None:
 
 @mutant()
 def ignore_the_mark_of_a_room(patch: Patch) -> None:
-    """The target appends a step again when it is repeated."""
+    """The target ignores the last sequence number from a delay topic, and appends a retry again."""
     patch.setattr(ProducerTable, "delivered", lambda self, producer_id: 0)
 
 
 @mutant()
 def let_the_mark_of_a_room_expire(patch: Patch) -> None:
-    """The target forgets a delay topic like an idempotent producer."""
+    """The target lets a delay topic's last sequence number expire, like an idempotent
+    producer's."""
     expire = ProducerTable.expire
 
     def also_delay_topics(self: ProducerTable, offset: int) -> None:
@@ -70,7 +72,7 @@ def let_the_mark_of_a_room_expire(patch: Patch) -> None:
 
 @mutant()
 def deliver_aborted_records(patch: Patch) -> None:
-    """The index of a delay topic knows no aborted transactions."""
+    """A delay topic's index ignores aborts, so records of aborted transactions are delivered."""
     with_visibility = vars(log_reader)["with_visibility"]
     patch.setattr(log_reader, "with_visibility", lambda data, aborted: with_visibility(data, []))
 
@@ -90,7 +92,7 @@ def forget_cancellations_on_failover(patch: Patch) -> None:
 
 @mutant()
 def deliver_in_the_order_of_offsets(patch: Patch) -> None:
-    """The records of a step are not in the order of their times."""
+    """Records that are delivered together are ordered by offset, instead of by their due time."""
     pack = PartitionDelivery._pack
 
     def unsorted(

@@ -1,4 +1,5 @@
-"""Mutants: storage."""
+"""Deliberate bugs in storage: syncs, checksums, and the handling of full, slow and damaged
+disks."""
 
 from __future__ import annotations
 
@@ -35,7 +36,8 @@ def never_sync(patch: Patch) -> None:
 
 @mutant(fault=1)
 def sync_only_the_reference(patch: Patch) -> None:
-    """A batch that is only in its segment is acknowledged without a sync of the segment."""
+    """A large batch, which the write-ahead log only refers to, is acknowledged with its segment
+    unsynced."""
     patch.setattr(PinnedSegment, "sync", lambda self: None)
 
 
@@ -71,7 +73,7 @@ def go_on_with_a_bad_log(patch: Patch) -> None:
 
 @mutant()
 def let_engines_stand(patch: Patch) -> None:
-    """An error on a full disk ends the engine's current pass, and is ignored."""
+    """An error on a full disk aborts the engine's current pass, and is then ignored."""
 
     def swallow(self: GuardedReactor, callback: Callable[..., object], *args: object) -> None:
         with suppress(OSError):
@@ -84,7 +86,8 @@ def let_engines_stand(patch: Patch) -> None:
 
 @mutant()
 def let_the_wal_grow(patch: Patch) -> None:
-    """The write-ahead log holds nobody back, and releases its files only when no segment waits."""
+    """The write-ahead log applies no backpressure, and prepares no spare file while it has surplus
+    segments."""
     prepare = Wal.prepare_spare_job
 
     def when_idle(self: Wal, **options: Any) -> Callable[[], None] | None:
@@ -102,13 +105,15 @@ def count_only_finished_syncs(patch: Patch) -> None:
 
 @mutant()
 def ignore_the_disks_of_others(patch: Patch) -> None:
-    """A broker with a slow disk hands over to brokers whose disks are as slow."""
+    """A broker with a slow disk transfers its leaderships to brokers whose disks are just as
+    slow."""
     patch.setattr(SlowDisk, "_is_suspect", lambda self, node: False)
 
 
 @mutant()
 def check_followers_once_a_second(patch: Patch) -> None:
-    """What followers and new replicas write does not count until the next look at the disk."""
+    """The writes of followers and new replicas do not count until the next check of the free
+    space."""
 
     def takes_message(self: DiskGuard, message: Any, size: int, *, is_new: bool) -> bool:
         return not (self.full and has_data(message))
@@ -119,20 +124,23 @@ def check_followers_once_a_second(patch: Patch) -> None:
 
 @mutant()
 def keep_the_reserve_from_compactions(patch: Patch) -> None:
-    """A disk that a compacted topic has filled stays full."""
+    """Compaction may not use the disk's reserve, so a disk that a compacted topic has filled stays
+    full."""
     patch.setattr(DiskGuard, "is_tight", False)
 
 
 @mutant()
 def end_the_broker_for_one_partition(patch: Patch) -> None:
-    """A periodic task meets a fault of one partition's files, and leaves the replica online."""
+    """A periodic task hits an error in one partition's files, and does not take the replica
+    offline."""
     for module in compaction, sweep:
         patch.setattr(module, "offline_if_damaged", nullcontext)
 
 
 @mutant()
 def let_the_store_fill_the_disk(patch: Patch) -> None:
-    """The store's clients, its leader and its snapshots ignore the reserve."""
+    """The key-value store's clients, leader and snapshots ignore the disk's reserve of free
+    space."""
     patch.setattr(DiskGuard, "refusal", lambda self, size: "")
     patch.setattr(DiskGuard, "takes_command", lambda self, size: True)
     patch.setattr(DiskGuard, "upkeep_floor", lambda self: 0)

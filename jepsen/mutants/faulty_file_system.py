@@ -1,4 +1,4 @@
-"""quorate's file system on a disk that fails on command, and logs unsynced pages.
+"""Replaces quorate's file system by one that fails on command, and logs unsynced pages.
 
 File names are durable immediately, as if every change of a directory were synced. Only simulations
 lose them (`raftlog.testing.disk`).
@@ -53,7 +53,8 @@ class FaultyFile(OsFile):
         super().truncate(size)
 
     def pread_nowait(self, length: int, offset: int) -> bytes | None:
-        """Of a slow disk, only the end of each file is in the page cache."""
+        """Read only from the page cache. While the disk is slow, only the end of a file counts as
+        cached."""
         self._has_missed = bool(self._flags[SLOW]) and offset < self.size() - CACHED_BYTES
         return None if self._has_missed else super().pread_nowait(length, offset)
 
@@ -81,7 +82,7 @@ class FaultyFile(OsFile):
 
 
 def replace_disk(patch: Patch, directory: Path) -> None:
-    """Put all files that this process opens from now on onto the disk of a `disk.NodeDisk`."""
+    """Make all files that this process opens from now on obey the `NodeDisk` in `directory`."""
     flags, undo_path = map_flags(directory / "flags"), directory / "notes"
     volume = OsFileSystem.volume
 

@@ -1,4 +1,4 @@
-"""Mutants: consumer group coordinators."""
+"""Deliberate bugs in the coordinators of consumer groups."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ def take_commits_of_zombies(patch: Patch) -> None:
 
 @mutant()
 def fence_members_that_join_again(patch: Patch) -> None:
-    """A known member that joins with epoch 0 is treated like one with an outdated epoch."""
+    """A known member that rejoins with epoch 0 is fenced, as if its epoch were outdated."""
     sender = ConsumerGroup._sender
 
     def strict(self: ConsumerGroup, request: Any) -> Any:

@@ -1,4 +1,4 @@
-"""Mutants: partitions, topics and metadata, as clients see them."""
+"""Deliberate bugs that clients can see in partitions, topics and metadata."""
 
 from __future__ import annotations
 
@@ -47,7 +47,8 @@ def serve_what_is_not_committed(patch: Patch) -> None:
 
 @mutant()
 def trim_leaders_only(patch: Patch) -> None:
-    """Followers ignore deletions of records."""
+    """Followers ignore the commands that delete records, so only the leader's log start
+    advances."""
     committed = PartitionReplica.committed
 
     def lazy(self: PartitionReplica, index: int, offset: int) -> None:
@@ -60,13 +61,14 @@ def trim_leaders_only(patch: Patch) -> None:
 
 @mutant(fault=10)
 def accept_every_sequence(patch: Patch) -> None:
-    """A repeated batch is appended again."""
+    """The leader does not check sequence numbers, so a batch that a producer retries is appended
+    twice."""
     patch.setattr(ProducerTable, "check", lambda self, header: ACCEPTED)
 
 
 @mutant(fault=10)
 def forget_producers_on_failover(patch: Patch) -> None:
-    """A new leader has no state of the producers of its predecessor."""
+    """Followers do not track idempotent producers, so a new leader cannot detect their retries."""
     appended = ProducerTable.appended
 
     def leaders_only(self: ProducerTable, *batch: Any) -> None:
@@ -90,7 +92,8 @@ def remember_a_truncated_batch(patch: Patch) -> None:
 
 @mutant()
 def forget_what_retention_has_freed(patch: Patch) -> None:
-    """Each segment is compared with the bytes that the log had too many before any deletion."""
+    """Retention by size does not count the bytes that it has already freed, and deletes too
+    much."""
     target = retention.retention_target
 
     def greedy(segments: Any, config: Any, start: int, now_ms: int, end: int, **how: Any) -> Any:
@@ -108,7 +111,7 @@ def forget_what_retention_has_freed(patch: Patch) -> None:
 
 @mutant()
 def forget_the_duplicate(patch: Patch) -> None:
-    """A repeated batch is acknowledged with the log end offset."""
+    """A retried batch is acknowledged with the log end offset, instead of its original offset."""
 
     def end(self: PartitionReplica, duplicate: Any, acks: int, on_done: Any) -> None:
         outcome = AppendOutcome(ErrorCode.NONE, self.end_offset, -1, self.log_start_offset)
@@ -119,7 +122,8 @@ def forget_the_duplicate(patch: Patch) -> None:
 
 @mutant()
 def wait_for_tcp(patch: Patch) -> None:
-    """A connection interrupted by a partition is kept until TCP recovers."""
+    """A broker keeps its connection to a silent peer, so recovery waits for TCP's
+    retransmissions."""
     from partitions.testing.mesh import SimMesh  # only needed in simulations
 
     for mesh in (Mesh, SimMesh):
@@ -128,7 +132,7 @@ def wait_for_tcp(patch: Patch) -> None:
 
 @mutant()
 def hide_what_the_controller_does_not_hear(patch: Patch) -> None:
-    """Brokers only ask the controller directly, and ignore fenced leaders."""
+    """Brokers reach the controller only directly, and hide fenced leaders from their clients."""
     patch.setattr(PeerReachability, "connected_nodes", lambda self: [])
     patch.setattr(PartitionLeadership, "is_live", lambda self, broker: not broker.fenced)
 

@@ -1,4 +1,4 @@
-"""Mutants: replicas that move to other brokers."""
+"""Deliberate bugs in the reassignment of replicas, and in changes of a Raft group's voters."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from raftlog.engine import Group, reconfiguration
 
 @mutant()
 def delete_replicas_before_the_move(patch: Patch) -> None:
-    """Brokers delete a replica as soon as it is not assigned any more."""
+    """A broker deletes a replica as soon as it is unassigned, before the move has finished."""
     reassigned = ReplicaManager._reassigned
 
     def hasty(self: ReplicaManager, group: int, partition: Any) -> None:
@@ -28,7 +28,7 @@ def delete_replicas_before_the_move(patch: Patch) -> None:
 
 @mutant()
 def trust_old_assignments(patch: Patch) -> None:
-    """After a restart, brokers create and delete replicas by an outdated image."""
+    """After a restart, a broker creates and deletes replicas according to outdated metadata."""
     start = ReplicaManager.open
 
     def open_at_once(self: ReplicaManager, engine: Any, known: Any) -> Any:
@@ -40,7 +40,7 @@ def trust_old_assignments(patch: Patch) -> None:
 
 @mutant()
 def count_learners(patch: Patch) -> None:
-    """Learners that have an entry count for its majority."""
+    """The leader counts learners toward the majority that commits an entry."""
     right = replication.advance_commit
 
     def advance(replica: Any, leader: Any) -> None:
@@ -61,8 +61,10 @@ def vote_without_the_log(patch: Patch) -> None:
 
 @mutant()
 def prefer_replicas_that_do_not_vote(patch: Patch) -> None:
-    """The check for preferred leaders hands over to a replica that is still being copied, and the
-    core's refusal ends the broker."""
+    """Preferred leader election transfers leadership to a learner that is still catching up.
+
+    The Raft core refuses that with an exception, which stops the broker.
+    """
     obstacle = preferred_leaders.obstacle
 
     def careless(engine: Any, group: Any, target: Any) -> str | None:
@@ -82,13 +84,15 @@ def prefer_replicas_that_do_not_vote(patch: Patch) -> None:
 
 @mutant()
 def leave_the_store_behind(patch: Patch) -> None:
-    """The brokers' store keeps its first voters when those of the metadata quorum change."""
+    """The brokers' key-value store keeps its first voters when those of the metadata quorum
+    change."""
     patch.setattr(FollowedVoters, "_update", lambda self: None)
 
 
 @mutant()
 def drop_voters_for_silent_successors(patch: Patch) -> None:
-    """An old voter only waits for a successor that is heard at this moment."""
+    """An old voter is removed without waiting for its successor, if that is silent at the
+    moment."""
     right = reconfiguration._exchanged
 
     def exchanged(node: Any, wanted: Any, arriving: Any, ready: Any) -> Any:
@@ -99,7 +103,8 @@ def drop_voters_for_silent_successors(patch: Patch) -> None:
 
 @mutant()
 def promote_with_entries_on_their_way(patch: Patch) -> None:
-    """A learner takes a voter's place when the rest of the log has been sent to it."""
+    """A learner replaces a voter once the rest of the log has been sent to it, but not
+    acknowledged."""
 
     def caught_up(self: Node, learner: Any) -> bool:
         progress = self.progress.get(learner)
@@ -110,7 +115,7 @@ def promote_with_entries_on_their_way(patch: Patch) -> None:
 
 @mutant()
 def want_the_voters_of_a_replayed_log(patch: Patch) -> None:
-    """A leader changes the voters of a quorum by a state that it has not brought up to date."""
+    """A leader changes a quorum's voters according to replayed state that is not up to date yet."""
     right = reconfiguration.Reconfiguration.resume
 
     def resume(self: reconfiguration.Reconfiguration) -> None:

@@ -1,4 +1,4 @@
-"""Mutants: starts, and the return of offline replicas."""
+"""Deliberate bugs in a broker's recovery at startup, and in the return of offline replicas."""
 
 from __future__ import annotations
 
@@ -17,19 +17,22 @@ from raftlog.wal.scan import ScannedRow
 
 @mutant()
 def write_before_looking(patch: Patch) -> None:
-    """A start repairs the write-ahead log before it finds out that it must refuse."""
+    """A starting broker repairs its write-ahead log before it checks whether it may start at
+    all."""
     patch.setattr(directory, "_check", lambda *arguments: None)
 
 
 @mutant()
 def cut_before_looking(patch: Patch) -> None:
-    """A log is cut at its checkpoint although the replay lacks a payload."""
+    """Recovery truncates a log to its checkpoint, although it lacks a batch that it has to
+    replay."""
     patch.setattr(opening, "hold_back", lambda *arguments: {})
 
 
 @mutant()
 def take_unreachable_for_lost(patch: Patch) -> None:
-    """A payload that one start did not find is never looked for again, and its file is cut."""
+    """A batch that one start could not read is never looked for again, and its segment is
+    truncated."""
     right = Payloads._entry
 
     def entry(
@@ -51,7 +54,7 @@ def take_unreachable_for_lost(patch: Patch) -> None:
 
 @mutant()
 def skip_references_of_offline_groups(patch: Patch) -> None:
-    """A batch that was torn as its replica went offline counts as a lost one."""
+    """A batch whose write was torn as its replica went offline counts as lost data."""
     right = ScannedGroups.needed_references
 
     def needed(self: ScannedGroups) -> dict[int, set[int]]:
@@ -73,7 +76,8 @@ def keep_entries_again(patch: Patch) -> None:
 
 @mutant()
 def take_a_mount_point_for_the_disk(patch: Patch) -> None:
-    """Replicas without a checkpoint are created again where a missing disk belongs."""
+    """If the partitions' disk is not mounted, replicas without a checkpoint are recreated in its
+    place."""
     patch.setattr(manager, "mark_mounted", lambda fs: None)
 
 

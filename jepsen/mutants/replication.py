@@ -1,4 +1,4 @@
-"""Mutants: replication, commits and reads."""
+"""Deliberate bugs in Raft's replication, commits and reads."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ def count_itself_before_sync(patch: Patch) -> None:
 
 @mutant(fault=2)
 def count_a_minority(patch: Patch) -> None:
-    """The quorum is one replica too small."""
+    """The leader commits an entry with one replica fewer than a majority."""
     patch.setattr(replication, "agreed", lambda values: sorted(values)[len(values) // 2 + 1])
 
 
@@ -65,7 +65,8 @@ def commit_old_terms_by_counting(patch: Patch) -> None:
 
 @mutant(fault=6)
 def cut_to_commit_for_a_new_leader(patch: Patch) -> None:
-    """Truncation to the local high watermark (what Kafka did before KIP-101)."""
+    """A follower truncates to its own high watermark for a new leader, as Kafka did before
+    KIP-101."""
     right = following.on_append
 
     def on_append(replica: Any, state: Any, sender: Any, request: AppendRequest) -> None:
@@ -107,7 +108,11 @@ def read_without_a_quorum(patch: Patch) -> None:
 
 @mutant()
 def vouch_for_what_a_follower_once_knew(patch: Patch) -> None:
-    """A restarted follower is covered at once, refuses it, and never hears from its leader."""
+    """A leader still trusts the commit index that a follower knew before its restart.
+
+    It lets the brokers' shared heartbeat stand in for the group's own at once. The follower refuses
+    that, and so never hears from its leader.
+    """
     cover = Node.cover
 
     def stale(self: Node, replica: ReplicaId, covered: bool) -> None:

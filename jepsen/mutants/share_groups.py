@@ -1,4 +1,4 @@
-"""Mutants: leaders of share groups, and their dead letters."""
+"""Deliberate bugs in how partition leaders serve share groups and write dead letters."""
 
 from __future__ import annotations
 
@@ -34,7 +34,8 @@ def answer_workers_before_it_is_stored(patch: Patch) -> None:
 
 @mutant()
 def forget_single_records_on_failover(patch: Patch) -> None:
-    """A new leader only knows where the group begins, but not which later records are done."""
+    """A new leader only loads a share group's start offset, and forgets which later records are
+    done."""
     begin = LedSharePartition._begin
 
     def forget(self: LedSharePartition, state: DurableState) -> None:
@@ -45,7 +46,8 @@ def forget_single_records_on_failover(patch: Patch) -> None:
 
 @mutant()
 def count_deliveries_anew_on_failover(patch: Patch) -> None:
-    """A new leader counts deliveries from 1."""
+    """Delivery counts are not stored, so a new leader counts each record's deliveries from 1
+    again."""
     durable = SharePartition.durable
 
     def uncounted(self: SharePartition) -> DurableState:
@@ -58,7 +60,8 @@ def count_deliveries_anew_on_failover(patch: Patch) -> None:
 
 @mutant()
 def take_acknowledgements_without_a_lock(patch: Patch) -> None:
-    """Workers can acknowledge records after their lock has ended, and others have them."""
+    """A consumer can acknowledge records whose acquisition lock has expired and passed to
+    another."""
     patch.setattr(SharePartition, "_check_lock", lambda self, member, first, last: None)
 
 
@@ -92,13 +95,15 @@ def forget_backoff_on_failover(patch: Patch) -> None:
 
 @mutant()
 def blame_every_record_of_a_lost_worker(patch: Patch) -> None:
-    """A record that kills workers takes those that they hold too into the dead-letter topic."""
+    """A record that crashes its consumers drags their other records into the dead-letter topic
+    too."""
     patch.setattr(SharePartition, "_lost", SharePartition._returned)
 
 
 @mutant()
 def isolate_within_one_partition_only(patch: Patch) -> None:
-    """A worker gets records of other partitions beside the last delivery of an isolated one."""
+    """During the isolated last delivery of a record, its consumer also gets other partitions'
+    records."""
     patch.setattr(isolation, "admitted", lambda member, windows: IfIsolated.TAKE)
 
 
@@ -116,14 +121,16 @@ def leave_large_records_out_of_dead_letters(patch: Patch) -> None:
 
 @mutant()
 def count_deleted_records_as_done(patch: Patch) -> None:
-    """A share group does not store how many records retention has taken from it."""
+    """A share group does not store how many of its records retention deleted before they were
+    done."""
     trim = SharePartition.trim
     patch.setattr(SharePartition, "trim", lambda self, log_start: 0 * trim(self, log_start))
 
 
 @mutant()
 def report_uncommitted_sequences(patch: Patch) -> None:
-    """A replay is told that its batch has arrived, although a new leader can still lose it."""
+    """A replay of dead letters learns that its batch has arrived, before that batch is
+    committed."""
 
     def hasty(replica: Any, producer_id: int, *, leads: bool) -> int:
         known = {each.producer_id: each.last_sequence for each in replica.active_producers()}

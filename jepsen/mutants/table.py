@@ -1,4 +1,4 @@
-"""The table of all mutants."""
+"""The registry of all mutants (deliberate bugs), and the decorator that adds one to it."""
 
 from __future__ import annotations
 
@@ -10,26 +10,27 @@ from raftlog.core import invariants
 
 
 class Patch(Protocol):
-    """pytest's MonkeyPatch, or the module `builtins` for permanent changes."""
+    """Applies a mutant's changes: pytest's MonkeyPatch undoes them, and the module `builtins` does
+    not."""
 
     def setattr(self, target: Any, name: str, value: Any, /) -> None:
-        """See the built-in function `setattr`."""
+        """Replace an attribute of `target`, like the built-in function `setattr`."""
 
 
 Break = Callable[[Patch], None]
 
 
 class Mutant(NamedTuple):
-    """A deliberate bug, added at run time."""
+    """A deliberate bug, whose `patch` changes quorate's code in the running process."""
 
     name: str
     patch: Break
     fault: int
-    """The number in BUGS; 0: not one of these."""
+    """The number of this kind of bug in `BUGS`, or 0 if it is not listed there."""
 
 
 MUTANTS: Final[dict[str, Mutant]] = {}
-"""By name, in the order of definition."""
+"""All mutants by name, in the order of their definition."""
 
 BUGS: Final = {
     1: "acknowledged before it is synced",
@@ -51,12 +52,15 @@ BUGS: Final = {
     17: "membership changed in one step",
     18: "appends during the installation of a snapshot",
 }
-"""The bugs that the suite must detect."""
+"""The kinds of bugs that the suite must detect. `Mutant.fault` refers to their numbers."""
 
 
 def unasserted(bug: Break) -> Break:
-    """The bug in a core that does not check its own invariants: a mutant is to show that a test
-    notices the consequences."""
+    """Wrap a bug so that it also turns off the Raft core's checks of its own invariants.
+
+    A mutant has to show that a test notices the consequences of the bug, not that an assertion
+    does.
+    """
 
     def both(patch: Patch) -> None:
         patch.setattr(invariants, "check", lambda replica: None)
@@ -66,7 +70,7 @@ def unasserted(bug: Break) -> Break:
 
 
 def mutant(fault: int = 0) -> Callable[[Break], Break]:
-    """Add a function to the table. Its name describes the bug."""
+    """Return a decorator that registers a function as a mutant, under its name with hyphens."""
 
     def enter(patch: Break) -> Break:
         name = patch.__name__.replace("_", "-")

@@ -1,4 +1,4 @@
-"""Mutants: tiered storage."""
+"""Deliberate bugs in tiered storage."""
 
 from __future__ import annotations
 
@@ -21,7 +21,8 @@ from partitions.tiering.ownership import Ownership
 
 @mutant()
 def delete_before_the_commit(patch: Patch) -> None:
-    """A leader removes its copy of a segment when the upload has ended, in any way."""
+    """A leader deletes a local segment once its upload has succeeded or failed, before any
+    commit."""
     send = TierLeader._send
 
     async def hasty(self: TierLeader, plan: Any, former: Any) -> Any:
@@ -39,7 +40,7 @@ def delete_before_the_commit(patch: Patch) -> None:
 
 @mutant()
 def upload_to_an_old_leaders_keys(patch: Patch) -> None:
-    """All leaders upload to the keys of the first one, so none can tell whose an object is."""
+    """All leaders upload under the first term's keys, so none can tell whose an object is."""
     begin = Packer.__init__
     patch.setattr(
         Packer, "__init__", lambda self, fs, plan, at, *_: begin(self, fs, plan, at, 1, 1 << 40)
@@ -48,7 +49,7 @@ def upload_to_an_old_leaders_keys(patch: Patch) -> None:
 
 @mutant()
 def upload_the_index_of_another_segment(patch: Patch) -> None:
-    """A segment gets the index of the one that was uploaded before it."""
+    """An uploaded segment gets the index of the preceding segment."""
     finish, indexes = Packer.finish, {}
 
     def stale(self: Packer) -> Any:
@@ -62,7 +63,8 @@ def upload_the_index_of_another_segment(patch: Patch) -> None:
 
 @mutant()
 def remove_uploads_of_later_terms(patch: Patch) -> None:
-    """A leader removes all objects that its log does not name, also when it is deposed."""
+    """A deposed leader deletes all objects that its log does not list, even those of later
+    leaders."""
     has = RemoteGarbage.has
 
     def any_term(self: RemoteGarbage, key: str) -> bool:
@@ -77,7 +79,8 @@ def remove_uploads_of_later_terms(patch: Patch) -> None:
 
 @mutant()
 def remove_uploads_of_the_own_term(patch: Patch) -> None:
-    """A leader removes the unnamed objects of its own term, which it may still name."""
+    """A leader deletes an object of its own term that its log does not list yet, but may list
+    soon."""
     has = RemoteGarbage.has
     patch.setattr(
         RemoteGarbage, "has", lambda self, key: has(self._replace(serial=self.serial + 1), key)
@@ -101,7 +104,7 @@ def remove_before_the_manifest(patch: Patch) -> None:
 
 @mutant()
 def keep_uploads_of_former_leaders(patch: Patch) -> None:
-    """Nobody removes what a deposed leader has uploaded and never named."""
+    """Nobody deletes the objects that a deposed leader uploaded but never recorded in the log."""
     has = RemoteGarbage.has
     patch.setattr(
         RemoteGarbage,
@@ -125,25 +128,26 @@ def _answer(value: object) -> Any:
 
 @mutant()
 def claim_any_folder(patch: Patch) -> None:
-    """A leader does not compare its partition's folder with its log."""
+    """A leader writes to its partition's folder in the object store without comparing it with its
+    log."""
     patch.setattr(Claim, "_compare", _answer(None))
 
 
 @mutant()
 def know_every_segment_of_a_manifest(patch: Patch) -> None:
-    """A leader only looks for objects beyond the end of its log."""
+    """A leader only notices foreign objects in its folder if they lie beyond the end of its log."""
     patch.setattr(Claim, "_knows", lambda self, segment: True)
 
 
 @mutant()
 def overlook_added_partitions(patch: Patch) -> None:
-    """A leader does not mind a manifest with more partitions than its cluster knows."""
+    """A leader accepts a stored manifest that has more partitions than its cluster knows."""
     patch.setattr(Claim, "_lacks_partitions", _answer(False))
 
 
 @mutant()
 def claim_a_folder_only_once(patch: Patch) -> None:
-    """After its first look, a leader does not notice another writer of its folder."""
+    """After its first check, a leader does not notice another writer in its object store folder."""
 
     async def holds(self: Claim) -> bool:
         return self.is_held
@@ -153,14 +157,16 @@ def claim_a_folder_only_once(patch: Patch) -> None:
 
 @mutant()
 def resume_any_stop(patch: Patch) -> None:
-    """An operator's word gives up other objects than those that were shown."""
+    """Resuming stopped uploads ignores the stop's id, and gives up objects the operator never
+    saw."""
     resume = TierLeader.resume
     patch.setattr(TierLeader, "resume", lambda self, _: resume(self, self.claim.stop.id))
 
 
 @mutant()
 def empty_a_folder_that_is_to_be_kept(patch: Patch) -> None:
-    """The controller removes a deleted topic's objects in spite of a stopped leader's marker."""
+    """The controller deletes a deleted topic's objects, although a leader has marked them to be
+    kept."""
     patch.setattr(deleted_topics.DeletedTopic, "_is_kept", _answer(False))
 
 
@@ -172,7 +178,8 @@ def remove_the_source_of_a_restore(patch: Patch) -> None:
 
 @mutant()
 def delete_without_seeing_the_object(patch: Patch) -> None:
-    """Local retention believes that an object which the log names is still there."""
+    """Local retention deletes a segment without checking that its object is still in the object
+    store."""
     patch.setattr(local_copies, "fault_of", _answer(""))
 
 
@@ -190,19 +197,21 @@ def never_upload_again(patch: Patch) -> None:
 
 @mutant()
 def take_not_found_for_lost(patch: Patch) -> None:
-    """An object counts as lost, although the cluster's marker is missing too."""
+    """A missing object counts as lost, although the cluster's marker object is missing as well."""
     patch.setattr(ClusterObjectStore, "_sure", lambda self, done: done)
 
 
 @mutant()
 def know_every_owners_token(patch: Patch) -> None:
-    """A cluster takes any token in the object store for its own."""
+    """A cluster accepts any owner token in the object store as its own, so a clone goes
+    unnoticed."""
     patch.setattr(ownership, "is_known", lambda *_: True)
 
 
 @mutant()
 def never_renew_the_owners_token(patch: Patch) -> None:
-    """A cluster renews its token only once after a start, so its copies know it for long."""
+    """A cluster renews its owner token only once after a start, so its clones keep knowing the
+    token."""
     renew = Ownership._renew
 
     async def once(self: Ownership, own: Any, stored: Any) -> None:
@@ -214,53 +223,59 @@ def never_renew_the_owners_token(patch: Patch) -> None:
 
 @mutant()
 def write_at_once_after_a_start(patch: Patch) -> None:
-    """A cluster that knows the token does not wait whether an original renews it."""
+    """A started cluster writes objects without waiting to see if an original renews the owner
+    token."""
     patch.setattr(Ownership, "_has_started", lambda self: True)
 
 
 @mutant()
 def wait_by_the_clones_interval(patch: Patch) -> None:
-    """A cluster waits for an original by its own interval, and not by the token's."""
+    """A clone waits for the original by its own renewal interval, not by the one in the owner
+    token."""
     patch.setattr(Ownership, "_start_wait_us", lambda self: 3 * self._interval_us())
 
 
 @mutant()
 def remove_at_once_after_a_start(patch: Patch) -> None:
-    """A cluster removes objects as soon as it may write."""
+    """A started cluster deletes objects as soon as it may write, without the additional wait."""
     patch.setattr(ownership, "removal_wait_us", lambda limits: 0)
 
 
 @mutant()
 def yield_to_a_clone(patch: Patch) -> None:
-    """An original that runs leaves its folder to a clone that has stored a token first."""
+    """A running cluster gives up its object store folder to a clone that stored an owner token
+    first."""
     patch.setattr(Ownership, "_was_displaced_by", lambda self, other: False)
 
 
 @mutant()
 def undo_a_take_over(patch: Patch) -> None:
-    """An original that runs takes its folder back also after an operator's take-over."""
+    """A running cluster takes its object store folder back even after an operator's take-over."""
     patch.setattr(Ownership, "_was_displaced_by", lambda self, other: self._first is None)
 
 
 @mutant()
 def trust_an_old_look_at_the_owner(patch: Patch) -> None:
-    """A broker that was once allowed to write does not compare the token again."""
+    """A broker that was once allowed to write objects never checks the owner token again."""
     patch.setattr(Ownership, "_is_fresh", lambda self: True)
 
 
 @mutant()
 def own_the_objects_after_a_recovery(patch: Patch) -> None:
-    """A cluster with a new recovery id stays the owner if it knows the token."""
+    """After a forced recovery, a cluster still owns its objects as long as it knows the owner
+    token."""
     patch.setattr(Ownership, "_was_recovered", lambda self: False)
 
 
 @mutant()
 def look_for_clones_only_in_sweeps(patch: Patch) -> None:
-    """Without tokens, an idle leader notices a clone later than that begins to remove."""
+    """Without owner tokens, an idle leader only notices a clone after that has begun to delete
+    objects."""
     patch.setattr(TierLeader, "_is_check_due", lambda self: False)
 
 
 @mutant()
 def discard_at_once_without_tokens(patch: Patch) -> None:
-    """Without tokens, a leader discards before an original can take its folder back."""
+    """Without owner tokens, a leader deletes given-up objects before an original can reclaim
+    them."""
     patch.setattr(Claim, "is_discard_due", lambda self: True)

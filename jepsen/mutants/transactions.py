@@ -1,4 +1,4 @@
-"""Mutants: transactions."""
+"""Deliberate bugs in Kafka transactions."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from partitions.replicas.replica import PartitionReplica
 
 @mutant(fault=11)
 def lose_a_marker(patch: Patch) -> None:
-    """The last partition of a transaction never learns its end."""
+    """The coordinator sends no commit or abort marker to the last partition of a transaction."""
     send = MarkerSender.send
 
     def most(self: MarkerSender, end: Any, partitions: Any, *then: Any) -> None:
@@ -23,7 +23,8 @@ def lose_a_marker(patch: Patch) -> None:
 
 @mutant(fault=12)
 def keep_the_epoch(patch: Patch) -> None:
-    """A new producer with the same transactional id does not exclude the old one."""
+    """A new producer with the same transactional id keeps the epoch, so the old one is not
+    fenced."""
     begin, fence = transaction.begin_producer, transaction.fence
 
     def begin_again(known: Any, *producer: Any) -> Any:
@@ -46,5 +47,6 @@ def ignore_the_last_stable_offset(patch: Patch) -> None:
 
 @mutant(fault=13)
 def serve_aborted_records(patch: Patch) -> None:
-    """Consumers are not told which records were aborted."""
+    """Fetch responses list no aborted transactions, so `read_committed` consumers get their
+    records."""
     patch.setattr(PartitionReplica, "aborted_transactions", lambda self, offset, batches: ())

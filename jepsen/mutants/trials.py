@@ -13,24 +13,24 @@ Level = Literal["simulated", "live"]
 
 
 class Trial(NamedTuple):
-    """One way to detect a mutant."""
+    """One way to detect a mutant: the faults and workload to run, and the anomalies to expect."""
 
     mutant: str
     level: Level
     faults: str
-    """The name of a scenario in simulations."""
+    """For a simulation, the name of a scenario. For a live run, fault names separated by commas."""
     anomalies: str
     """The consequences of the bug, separated by spaces. Only these count as its detection."""
     workload: str = "queue"
     system: str = "quorate"
 
     def caught_by(self, found: Iterable[str]) -> list[str]:
-        """Those of these anomalies that follow from the bug."""
+        """Return the anomalies among `found` that count as a detection of this mutant."""
         return sorted(set(found).intersection(self.anomalies.split()))
 
 
 LOST: Final = "lost-write unseen inconsistent-offsets shrunken-log"
-"""The ways in which the loss of a committed record shows."""
+"""The loss of a committed record shows as one of these anomalies."""
 SIMULATED: Final = (
     Trial("ack-before-sync", "simulated", "power", LOST),
     Trial("count-itself-before-sync", "simulated", "hung-leader", "unreplicated-write"),

@@ -1,4 +1,4 @@
-"""Mutants: terms, votes and elections."""
+"""Deliberate bugs in Raft's terms, votes and elections."""
 
 from __future__ import annotations
 
@@ -23,7 +23,8 @@ def speak_before_vote_is_durable(patch: Patch) -> None:
 
 @mutant(fault=3)
 def forget_vote(patch: Patch) -> None:
-    """The term is written without the vote."""
+    """A replica persists its term but not its vote, so it can vote twice in a term after a
+    restart."""
     right = Node._note_write
 
     def note_write(self: Node, ready: Any) -> None:
@@ -48,7 +49,8 @@ def vote_for_shorter_logs(patch: Patch) -> None:
 
 @mutant()
 def believe_any_accuser(patch: Patch) -> None:
-    """A node takes its directory for stale on the word of a peer that it would refuse."""
+    """A node believes that its own directory is stale when even a peer that it would refuse says
+    so."""
     right = Identities.check
 
     def check(self: Identities, mine: Any, theirs: Any, address: str) -> None:
@@ -61,7 +63,8 @@ def believe_any_accuser(patch: Patch) -> None:
 
 @mutant()
 def count_on_silent_voters(patch: Patch) -> None:
-    """Campaigns that need the vote of a frozen broker take the slots of those that can be won."""
+    """Campaigns that need a frozen broker's vote use up the limited slots, and delay winnable
+    ones."""
 
     def reaches_majority(self: PeerReachability, group: Any) -> bool:
         voters = group.node.configuration.voters

@@ -1,7 +1,11 @@
-"""Nodes on other machines, over SSH.
+"""Runs the nodes of a system on other machines, over SSH.
 
-`logins` says where they are. `connection` starts the agent of `node` on one of them, and calls it.
-`hosts` runs a node's processes through the agent, with the `files` that its adapter has written
-here. `machines` are the links between them. Nothing is installed on a machine, and its agent
-removes all that a run has left there, however the run ends.
+- `logins` describes the machines, and how to log in to them.
+- `connection` starts the agent (the package `node`) on one machine, and calls it.
+- `hosts` runs a node's processes through the agent. `files` copies the files that the node's
+  adapter has written locally.
+- `machines` implements the links between the machines.
+
+Nothing is installed on a machine, and its agent removes all that a run has left there, however the
+run ends.
 """

@@ -1,4 +1,5 @@
-"""The SSH connection to one machine, and calls of its agent."""
+"""Connects to one machine over SSH, starts the suite's agent there, and calls the agent's
+methods."""
 
 from __future__ import annotations
 
@@ -24,7 +25,7 @@ MODULES: Final = (
     *(f"jepsen.hosts.{name}" for name in ("host", "process_reaper", "process_tree")),
     *(f"jepsen.remote.node.{name}" for name in ("agent", "firewall", "probes", "serving")),
 )
-"""The agent."""
+"""The source of these modules is sent to each machine, where it runs as the agent."""
 LOADER: Final = """
 import json, os, pathlib, select, shutil, sys, tempfile
 if sys.version_info < (3, 9):
@@ -52,14 +53,15 @@ finally:
 """
 BEAT_S: Final = 1.0
 CALL_S: Final = 300.0
-"""The limit of a call while the agent is heard. Its own limits are shorter."""
+"""A call may take this many seconds while the agent answers heartbeats. The agent's own limits are
+shorter."""
 NOT_FOUND: Final = 127
 SAID_MAX: Final = 1000
 LINE_BYTES_MAX: Final = 16 << 20
 
 
 class RemoteCallFailed(Unsuitable):
-    """A call failed on the machine."""
+    """The agent received a call, and reported an error. The connection itself still works."""
 
     def __init__(self, machine: str, reason: str) -> None:
         super().__init__(f"{machine}: {reason}")
@@ -67,16 +69,21 @@ class RemoteCallFailed(Unsuitable):
 
 
 class MachineConnection:
-    """Thread-safe. Methods block, for a limited time, and raise Unsuitable."""
+    """The SSH connection to the agent on one machine.
+
+    The methods are thread-safe, block for a limited time, and raise Unsuitable on failure.
+    """
 
     def __init__(self, login: SshLogin, ssh: Ssh) -> None:
         self.name = str(login)
         self.facts: dict[str, Any] = {}
-        """See `Agent.describe`."""
+        """What the agent reported at its start: its directory, its address and its SSH port."""
         self.host = login.host
-        """After the login, the name that the configuration of `ssh` has for it."""
+        """The machine's host name. After the login, it is the name that the SSH configuration
+        resolves to."""
         self.lost = ""
-        """Why there is no connection any more."""
+        """The message that says why the connection is lost. It is empty while the connection
+        works."""
         self._login, self._ssh = login, ssh
         self._connection: asyncssh.SSHClientConnection | None = None
         self._process: asyncssh.SSHClientProcess[bytes]
@@ -94,7 +101,7 @@ class MachineConnection:
         self._wait(lambda: self._open(settings))
 
     def call(self, name: str, *arguments: Any) -> Any:
-        """Call a method of `Agent`."""
+        """Call the method `name` of the remote `Agent`, and return its result."""
         return self._wait(lambda: self._call(name, arguments, CALL_S))
 
     def check(self) -> None:
@@ -103,7 +110,7 @@ class MachineConnection:
             raise Unsuitable(self.lost)
 
     def close(self) -> None:
-        """Return when the agent has cleaned up, or is not heard any more."""
+        """Close the connection, after the agent has cleaned up or has stopped responding."""
         with self._closing:
             self._is_closed = True
         asyncio.run_coroutine_threadsafe(self._close(), self._loop).result()
@@ -233,13 +240,17 @@ def _source(module: str) -> str:
 
 
 def _command(ssh: Ssh) -> str:
-    """The only text that a shell of the machine gets. sudo clears the environment."""
+    """Build the command that starts the agent, the only text that the machine's shell ever gets.
+
+    SSH_CONNECTION is passed as an argument, because sudo clears the environment.
+    """
     words = ["python3", "-ISB", "-c", f"exec({LOADER!r})", str(ssh.timeout_s)]
     return f'{shlex.join(["sudo", "-n", *words] if ssh.sudo else words)} "$SSH_CONNECTION"'
 
 
 def _options(login: SshLogin, ssh: Ssh) -> dict[str, Any]:
-    """What is not here comes from ~/.ssh/config. Raises ValueError."""
+    """Build asyncssh's options; all others come from ~/.ssh/config. Raise ValueError for a bad
+    key."""
     given = {"username": login.user or ssh.user, "port": login.port or ssh.port}
     options: dict[str, Any] = {name: value for name, value in given.items() if value}
     options |= {"preferred_auth": "publickey", "agent_forwarding": False, "ignore_encrypted": True}

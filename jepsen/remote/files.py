@@ -1,4 +1,4 @@
-"""Gives a machine the files that an adapter has here, and translates their paths."""
+"""Copies an adapter's local files to a remote machine, and translates their paths."""
 
 from __future__ import annotations
 
@@ -18,10 +18,12 @@ OF_THE_RUN: Final = re.compile(r"history\.jsonl|results\.json|[0-9]+\.log")
 
 
 class Files:
-    """Methods raise Unsuitable."""
+    """Copies files to one remote machine, and maps local paths to remote ones. It raises
+    Unsuitable."""
 
     def __init__(self, call: Callable[..., Any], name: str, here: Path, there: str) -> None:
-        """`here` is the directory of the run, and `there` the agent's."""
+        """`here` is the run's local directory, and `there` the agent's directory on the machine
+        `name`."""
         self._call, self._name, self._here = call, name, here
         self._paths = {str(here): there}
         self._sent: dict[Path, tuple[int, int]] = {}
@@ -41,9 +43,10 @@ class Files:
         return path.is_dir() and (path.name.startswith(".") or path.resolve() == store)
 
     def update(self, others: Collection[str]) -> None:
-        """Copy what is new or changed in the run's directory, except for these names.
+        """Copy what is new or changed in the run's directory, except for the entries named in
+        `others`.
 
-        The node's own changes of a file remain until the adapter writes it again.
+        The node's own changes of a file remain until the adapter writes that file again.
         """
 
         def is_left_out(path: Path) -> bool:
@@ -65,13 +68,16 @@ class Files:
         }
 
     def translate(self, text: str) -> str:
-        """The text with the machine's paths."""
+        """Replace each local path in the text by the corresponding path on the remote machine."""
         paths = "|".join(map(re.escape, sorted(self._paths, key=len, reverse=True)))
         pattern = rf"(?<![\w.-])(?:{paths})(?![\w.-])"
         return re.sub(pattern, lambda match: self._paths[match[0]], text)
 
     def command(self, words: Sequence[str]) -> list[str]:
-        """The command for the machine. A program that has another path there is found by name."""
+        """Translate a command for the remote machine, where the program is also looked up by name.
+
+        Raise Unsuitable if the program, or a file that an argument names, is missing there.
+        """
         ours = launcher.quorate()
         if list(words[: len(ours)]) == ours and self._call("missing", [ours[0], launcher.SCRIPT]):
             words = ["quorate", *words[len(ours) :]]
@@ -103,7 +109,7 @@ class Files:
 
 
 def _parts(path: Path) -> Iterator[bytes]:
-    """At least one."""
+    """Read a file in chunks. An empty file yields one empty chunk, so that it is created too."""
     with path.open("rb") as file:
         yield file.read(PART_BYTES)
         while part := file.read(PART_BYTES):
@@ -111,7 +117,7 @@ def _parts(path: Path) -> Iterator[bytes]:
 
 
 def _below(path: Path, is_left_out: Callable[[Path], bool]) -> Iterator[Path]:
-    """The path, and the files and directories below it, without links to directories."""
+    """Yield the path and everything below it, skipping symbolic links to directories."""
     yield path
     for each in sorted(path.iterdir()) if path.is_dir() else ():
         is_plain = each.is_file() or (each.is_dir() and not each.is_symlink())

@@ -1,4 +1,4 @@
-"""Another machine as the `Host` of a node."""
+"""Implements `Host` for a node on another machine, through calls of that machine's agent."""
 
 from __future__ import annotations
 
@@ -16,18 +16,23 @@ from jepsen.remote.node.agent import PART_BYTES, unpacked
 
 LOOK_S: Final = 0.25
 PARTS_MAX: Final = 200
-"""Of the output, in one look: the node may write faster than we read."""
+"""One poll copies at most this many chunks of a node's output, since the node may write faster than
+we read."""
 
 
 class RemoteHost:
-    """A thread copies the node's output into its log here, and notices its end."""
+    """The `Host` of a node on another machine.
+
+    A thread keeps copying the node's output into its local log, and notices when the node exits.
+    """
 
     is_local = False
 
     def __init__(
         self, connection: MachineConnection, node: int, directory: Path, others: Collection[str]
     ) -> None:
-        """`others`: names in the directory that belong to other nodes."""
+        """`others` names the entries of the run's directory that belong to other nodes, and are not
+        copied."""
         self.connection = connection
         self.exit_code: int | None = None
         self._node, self._directory, self._others = node, directory, others
@@ -74,7 +79,7 @@ class RemoteHost:
                 self.look()
 
     def look(self) -> None:
-        """Update the log, and then the exit code."""
+        """Copy the node's new output to its local log, and only then update `exit_code`."""
         with self._looking:
             for _ in range(PARTS_MAX):
                 code, text = self.connection.call("look", self._position)
@@ -86,7 +91,7 @@ class RemoteHost:
             self.exit_code = code
 
     def close(self) -> None:
-        """Fetch the logs, if the machine can still be asked."""
+        """Download the node's log and the collected files, if the machine can still be reached."""
         self._closed.set()
         with suppress(Unsuitable):
             self.look()
@@ -98,7 +103,7 @@ class RemoteHost:
 
 
 class RemoteProcess:
-    """A `NodeProcess` there. Methods raise Unsuitable if the machine is lost."""
+    """A `NodeProcess` on a remote machine. Its methods raise Unsuitable if the machine is lost."""
 
     def __init__(self, host: RemoteHost, pid: int) -> None:
         self._host, self.pid = host, pid

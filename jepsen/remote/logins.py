@@ -1,4 +1,4 @@
-"""The machines of a run, and how to log in to them."""
+"""Describes the remote machines of a run and how to log in to them, and parses their addresses."""
 
 from __future__ import annotations
 
@@ -17,7 +17,8 @@ _LOGIN: Final = re.compile(
 
 
 class SshLogin(NamedTuple):
-    """A machine. What is None comes from `Ssh`, or else from the configuration of `ssh`."""
+    """The address of one machine. A missing user or port comes from `Ssh`, or else from
+    ~/.ssh/config."""
 
     host: str
     user: str | None = None
@@ -28,27 +29,30 @@ class SshLogin(NamedTuple):
 
 
 class Ssh(NamedTuple):
-    """The machines of nodes 1, 2..., and the options for all of them."""
+    """The remote machines of a run, in the order of their nodes, and the SSH options for all of
+    them."""
 
     logins: Sequence[SshLogin]
     user: str | None = None
     port: int | None = None
     key: Path | None = None
-    """None: the keys of the SSH agent, and those that `ssh` would use."""
+    """The private key. With None, the keys of the SSH agent and those that `ssh` would use are
+    tried."""
     known_hosts: Path | None = None
     checks_host_keys: bool = True
     sudo: bool = False
-    """The nodes run as root."""
+    """Whether the agent, and so the nodes, run as root through sudo."""
     timeout_s: float = TIMEOUT_S
-    """After this long a silence, each side gives the other up."""
+    """After this many seconds of silence, the run and a machine's agent each consider the other
+    lost."""
     uploads: Sequence[Path] = ()
     """Files and directories that are copied to each machine."""
     directory: str = DIRECTORY
-    """Where each machine gets a new directory for the run."""
+    """On each machine, the run's temporary directory is created inside this one."""
     keeps_data: bool = False
 
     def arguments(self) -> list[str]:
-        """Those of `quorate jepsen run` that give these machines and options."""
+        """Return the arguments of `quorate jepsen run` that select these machines and options."""
         nodes = (f"{each.user}@{each}" if each.user else str(each) for each in self.logins)
         values = [
             ("nodes", ",".join(nodes)),
@@ -70,7 +74,7 @@ class Ssh(NamedTuple):
 
 
 def parse(text: str) -> SshLogin:
-    """Raises ValueError."""
+    """Parse `[USER@]HOST[:PORT]`. Raise ValueError if the text has another form."""
     match = _LOGIN.fullmatch(text.strip())
     port = int(match["port"]) if match and match["port"] else None
     if match is None or match["host"].isdigit() or not (port is None or 0 < port < 65_536):
@@ -82,7 +86,8 @@ def parse(text: str) -> SshLogin:
 
 
 def read(path: Path) -> list[SshLogin]:
-    """A file with one machine on each line, and comments after `#`. Raises InvalidFile."""
+    """Read a file with one machine per line, and comments after `#`. Raise InvalidFile if it is
+    bad."""
     found = []
     for number, line in enumerate(read_text(path, SETTINGS).split("\n"), start=1):
         if text := line.partition("#")[0].strip():

@@ -1,4 +1,4 @@
-"""The machines of a run, and the links between them."""
+"""Implements `Links` between remote machines, with a firewall on each that drops packets."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ NO_CUTS: Final = "so its links cannot be cut. --nemesis kill,pause,restart works
 
 
 class Machines(Links):
-    """Node 1 runs on the first machine, and so on. Created by `open_machines`."""
+    """The links between remote machines, of which the first runs node 1. See `open_machines`."""
 
     kind = "ssh"
     is_local = False
@@ -44,12 +44,12 @@ class Machines(Links):
         self._addresses: dict[int, str] = {}
         self._listens: dict[int, str] = {}
         self._sources: dict[Link, str] = {}
-        """The sender's address, as the receiver sees it."""
+        """For each link, the sender's IP address as the receiver sees it."""
         self._active: dict[int, list[str]] = {}
         """The rules that drop packets, on each node that has a firewall."""
 
     def open(self, effects: Collection[Effect]) -> None:
-        """Log in, and check that these effects are possible. Raises Unsuitable."""
+        """Log in to all machines, and prepare for these effects. Raise Unsuitable if that fails."""
         _for_each(self._connections, self._log_in)
         _for_each(permutations(self._connections, 2), self._introduce)
         if VERDICTS.keys() & effects and len(self._connections) > 1:
@@ -138,19 +138,21 @@ class Machines(Links):
 
 
 def _name(link: Link) -> str:
-    """Its name in the `Firewall` of the receiver, or for clients in that of the sender."""
+    """Return a link's name in the receiver's `Firewall`, or in the sender's if it leads to the
+    clients."""
     one, to = link
     return FROM_CLIENTS if one == CLIENT else TO_CLIENTS if to == CLIENT else f"from_{one}"
 
 
 def _rules(node: int, effect: Effect, links: Iterable[Link]) -> list[str]:
-    """The node's part of an effect on these links."""
+    """List the rules that this node's firewall must activate for an effect on these links."""
     own = [link for link in links if link[1] == node or link == (node, CLIENT)]
     return sorted(f"{effect}_{_name(link)}" for link in own)
 
 
 def _for_each(keys: Iterable[K], work: Callable[[K], object]) -> None:
-    """Work on all at the same time. Raises Unsuitable, with the reasons of all."""
+    """Call `work` for all keys in parallel. If any call raises Unsuitable, raise one with all
+    reasons."""
 
     def reason(key: K) -> str:
         try:
@@ -171,7 +173,8 @@ def _for_each(keys: Iterable[K], work: Callable[[K], object]) -> None:
 
 @contextmanager
 def open_machines(ssh: Ssh, effects: Collection[Effect] = ()) -> Iterator[Machines]:
-    """Use the machines for a block. Raises Unsuitable."""
+    """Connect to the machines for a block, and clean them up afterwards. Raise Unsuitable on
+    failure."""
     connections = {
         node: MachineConnection(login, ssh) for node, login in enumerate(ssh.logins, start=1)
     }

@@ -1,4 +1,4 @@
-"""Tells the anomalies of a verdict: as lines for a terminal, and as a part of the report."""
+"""Formats the anomalies of a verdict, as lines for a terminal and as a section of the report."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from jepsen.reports.moments import HistoryLine, HistoryMoment
 
 LINE_MAX: Final = 1000
 LINES_MAX: Final = 60
-"""The limits of an example's text."""
+"""An example of an anomaly is shortened to this many lines, of at most LINE_MAX characters each."""
 OPEN: Final = 3
 """The number of examples that are visible without a click, or in a terminal."""
 SHOWN: Final = 10
@@ -24,7 +24,8 @@ Anomalies = Mapping[str, Sequence[Any]]
 
 
 def sentences(example: Any) -> list[str]:
-    """The text of an example. Users' checkers may give any JSON value."""
+    """Return an anomaly's example as shortened lines of text. A user's checker may give any JSON
+    value."""
     if isinstance(example, Mapping) and "text" in example:
         example = example["text"]
     lines = example.split("\n") if isinstance(example, str) else [example]
@@ -34,7 +35,8 @@ def sentences(example: Any) -> list[str]:
 
 
 def told(anomalies: Anomalies, examples_max: int = OPEN) -> Iterator[str]:
-    """Each name with its meaning, and below it the first examples."""
+    """Yield lines for a terminal: each anomaly's name and meaning, followed by its first
+    examples."""
     for name, examples in anomalies.items():
         yield f"{explained(name)}:"
         for example in examples[:examples_max]:
@@ -44,7 +46,7 @@ def told(anomalies: Anomalies, examples_max: int = OPEN) -> Iterator[str]:
 
 
 def mentioned(anomalies: Anomalies) -> list[HistoryMoment]:
-    """The moments of all examples that a report shows."""
+    """List the moments of the history that the report's examples of anomalies refer to."""
     shown = (example for examples in anomalies.values() for example in examples[:SHOWN])
     return [moment for example in shown for moment in moments.of(example)]
 
@@ -52,7 +54,7 @@ def mentioned(anomalies: Anomalies) -> list[HistoryMoment]:
 def section(
     anomalies: Anomalies, counts: Mapping[str, int], lines: Mapping[HistoryMoment, HistoryLine]
 ) -> Iterator[Element]:
-    """The part of the report, with links to the `lines` in the timeline."""
+    """Render the report's section on anomalies, with links to their `lines` in the timeline."""
     if anomalies:
         yield element("h2", "Anomalies")
     for name, examples in anomalies.items():

@@ -1,4 +1,4 @@
-"""Charts with a time axis and the faults in the background."""
+"""Draws SVG charts that have a time axis, and show the faults in the background."""
 
 from __future__ import annotations
 
@@ -15,9 +15,9 @@ WIDTH: Final = 1100
 LEFT: Final = 70
 RIGHT: Final = WIDTH - 20
 BAND: Final = 16
-"""The height of the row with the windows of one kind of fault."""
+"""Each kind of fault has a row of this height, in pixels, above the chart."""
 LETTER: Final = 6.5
-"""The approximate width of a character."""
+"""A character of a label is about this many pixels wide."""
 DOT: Final = 2
 """Points in the same square of this size are drawn once."""
 FAULT_COLOURS: Final = ("#cf222e", "#8250df", "#0a7d91", "#9a6700", "#57606a")
@@ -25,7 +25,7 @@ GRID: Final = "#eaeef2"
 
 
 class Scale(NamedTuple):
-    """Maps values to coordinates."""
+    """Maps the values from `first` to `last` linearly to the coordinates from `start` to `end`."""
 
     first: float
     last: float
@@ -38,7 +38,8 @@ class Scale(NamedTuple):
 
 
 def ticks(last: float, count: int) -> Iterator[float]:
-    """Round numbers from 0 on, with at most `count` steps of 1, 2 or 5 times a power of ten."""
+    """Yield an axis's ticks from 0 to `last`: at most `count` steps of 1, 2 or 5 times a power of
+    ten."""
     least = max(last, 1e-9) / count
     power = 10.0 ** floor(log10(least))
     step = next(factor * power for factor in (1, 2, 5, 10) if factor * power >= least * 0.999)

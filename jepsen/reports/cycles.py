@@ -20,7 +20,7 @@ COLOURS: Final = {
 }
 WIDTH: Final = 420
 SIDE: Final = 70
-"""Space for the edge back to the first transaction."""
+"""This many pixels left of the boxes stay free for the arrow back to the first transaction."""
 ROW: Final = 15
 GAP: Final = 40
 LETTERS: Final = 48
@@ -29,11 +29,12 @@ BOXES_MAX: Final = 30
 
 
 def draw(example: Mapping[str, Any]) -> Element:
-    """Draw an example of `jepsen.checkers.transactions.explanations`. Differing reads are red."""
+    """Draw one example from `jepsen.checkers.transactions.explanations`, with differing reads in
+    red."""
     txns = dict(islice(example["transactions"].items(), BOXES_MAX))
     gap = GAP if "edges" in example else GAP // 5
     tops: dict[str, tuple[int, int]] = {}
-    """The top and the bottom of each transaction."""
+    """The y coordinates of the top and the bottom of each transaction's box."""
     marks, y = [], 2
     for name, lines in parts(txns, example.get("keys", ())).items():
         height = ROW * (len(lines) + 1) + 6
@@ -63,7 +64,7 @@ def _box(
 
 
 def _fitted(part: TransactionText) -> list[Element | str]:
-    """Shorten a line, but not at its mark."""
+    """Shorten a line to fit its box, keeping its highlighted part visible."""
     if not part.marked:
         return [elided(part.before, LETTERS)]
     marked = elided(part.marked, LETTERS // 2)

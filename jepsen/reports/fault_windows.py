@@ -1,4 +1,4 @@
-"""The times at which faults were in force."""
+"""Extracts from a history the periods in which each fault was in force."""
 
 from __future__ import annotations
 
@@ -19,11 +19,12 @@ class FaultWindow(NamedTuple):
 
 
 def windows(history: Iterable[Op]) -> list[FaultWindow]:
-    """The windows by their beginnings. Faults without a heal last until the end of the history."""
+    """List when each fault was in force, by start time. An unhealed one lasts to the history's
+    end."""
     found: list[FaultWindow] = []
     open_: list[tuple[str, Any, int]] = []
     begun: dict[str, int] = {}
-    """The current operations of the nemesis."""
+    """The start time of each nemesis operation that has only the first of its two lines so far."""
     last = 0
     for op in history:
         last = op.time

@@ -1,4 +1,4 @@
-"""What the name of each anomaly means, in one line."""
+"""Explains the name of each anomaly in one line, for reports and the terminal."""
 
 from __future__ import annotations
 
@@ -159,5 +159,6 @@ MEANINGS: Final = {
 
 
 def explained(name: str) -> str:
-    """The name with its meaning. Users' checkers may have names of their own."""
+    """Return an anomaly's name with its meaning, or the name alone if it is from a user's
+    checker."""
     return f"{name} ({MEANINGS[name]})" if name in MEANINGS else name

@@ -1,4 +1,4 @@
-"""Verdicts as JUnit XML, for CI servers.
+"""Writes verdicts as JUnit XML, for CI servers.
 
 Each run is a suite. Its first case fails if the run is invalid, and has an error if the verdict is
 unknown or the run broke off. Each kind of fault is a case too, skipped if it never had an effect.
@@ -17,23 +17,23 @@ from jepsen.reports.anomalies import told
 from metadata.input.text import printable
 
 TABLES: Final = ("availability", "effects")
-"""Figures that are too long for the output of a case."""
+"""These figures of a verdict are too long for a test case's output, and are left out."""
 
 
 @dataclass(slots=True)
 class JunitResult:
-    """A run, or a checked file."""
+    """The result of one run, or of one analyzed history file, which becomes a JUnit test suite."""
 
     system: str
     workload: str
     properties: Mapping[str, Any]
     seconds: float
     outcome: Verdict | str
-    """Or why there is none."""
+    """The verdict, or the error message that says why there is none."""
 
 
 def document(results: Iterable[JunitResult]) -> bytes:
-    """The content of the file."""
+    """Render the results as a JUnit XML document."""
     root = _element("testsuites", *map(_suite, results), name="quorate jepsen")
     _count(root)
     indent(root)
@@ -42,7 +42,8 @@ def document(results: Iterable[JunitResult]) -> bytes:
 
 
 def _element(tag: str, *children: Element, text: str = "", **attributes: object) -> Element:
-    """XML cannot have control characters, not even escaped ones."""
+    """Create an XML element without control characters, which XML forbids even when they are
+    escaped."""
     made = Element(tag, {name: _legal(value) for name, value in attributes.items()})
     made.text = _legal(text)
     made.extend(children)

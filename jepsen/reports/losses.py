@@ -23,7 +23,8 @@ TITLES: Final = (
 
 
 class LostWrite(NamedTuple):
-    """The lines of a `verdict.Loss`."""
+    """A lost write in the history: its invocation, its acknowledgement, and a read that lacks
+    it."""
 
     invoke: Op
     end: HistoryLine
@@ -31,7 +32,8 @@ class LostWrite(NamedTuple):
 
 
 def located(history: Iterable[Op], losses: Sequence[Sequence[Any]]) -> list[LostWrite]:
-    """The operations of a verdict's `losses`, in the order of their acknowledgements."""
+    """Find a verdict's `losses` in the history, and return them in the order of their
+    acknowledgements."""
     pairs = [(tuple(write), read and tuple(read)) for write, read in losses]
     wanted = {mention for pair in pairs for mention in pair}
     found: dict[Any, tuple[HistoryLine, HistoryLine]] = {}
@@ -50,14 +52,14 @@ def located(history: Iterable[Op], losses: Sequence[Sequence[Any]]) -> list[Lost
 
 
 def positions(lost: Sequence[LostWrite]) -> set[int]:
-    """The lines to which the table links."""
+    """Return the positions of the history's lines that the table of lost writes links to."""
     return {line.position for each in lost[:SHOWN] for line in (each.end, each.read) if line}
 
 
 def section(
     lost: Sequence[LostWrite], windows: Sequence[FaultWindow], results: Mapping[str, Any]
 ) -> Iterator[Element]:
-    """The table of the first lost writes."""
+    """Render the report's section with a table of the first lost writes, if there are any."""
     if not lost:
         return
     first, last = (seconds(each.end.op.time) for each in (lost[0], lost[-1]))
@@ -90,7 +92,11 @@ def _link(text: str, line: HistoryLine) -> Element:
 
 
 def _faults(lost: LostWrite, windows: Sequence[FaultWindow]) -> str:
-    """A kill or a power loss takes writes that were acknowledged before it."""
+    """Describe the faults in force during a lost write, or else the next fault after it.
+
+    The next one matters because a kill or a power loss destroys writes that were acknowledged
+    before it.
+    """
     begun, ended = lost.invoke.time, lost.end.op.time
     if active := [each for each in windows if each.begun <= ended and begun <= each.ended]:
         return "; ".join(described(each.fault, each.whom) for each in active)

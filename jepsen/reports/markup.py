@@ -1,4 +1,4 @@
-"""HTML and SVG as trees, whose text is escaped on output."""
+"""Builds HTML and SVG as element trees, so that all text is escaped on output."""
 
 from __future__ import annotations
 
@@ -8,7 +8,8 @@ from typing import Any, Final
 from xml.etree.ElementTree import Element, tostring
 
 POLICY: Final = "default-src 'none'; style-src 'unsafe-inline'"
-"""A second protection: browsers run and load nothing, whatever the page contains."""
+"""This Content-Security-Policy backs up the escaping: browsers run and load nothing, whatever the
+page contains."""
 STYLE: Final = """
 body { font: 14px/1.5 system-ui, sans-serif; color: #24292f; max-width: 1100px; margin: 24px auto;
   padding: 0 16px }
@@ -61,7 +62,7 @@ def _text(value: object) -> str:
 
 
 def page(title: str, *body: Element) -> bytes:
-    """Create a document, in ASCII with escaped characters."""
+    """Serialize a complete HTML page, with all characters beyond ASCII escaped."""
     head = element(
         "head",
         element("meta", charset="utf-8"),
@@ -92,7 +93,7 @@ def brief(value: Any, length: int) -> str:
 
 
 def elided(text: str, length: int) -> str:
-    """Shorten a text in the middle: long lists differ at their ends."""
+    """Shorten a text by cutting out its middle, because long lists differ at their ends."""
     if len(text) <= length:
         return text
     head = (length - 1) // 2

@@ -13,31 +13,32 @@ from typing import Any, Final, NamedTuple
 from jepsen.histories.operation import INVOKE, NEMESIS, RUN, Op
 
 MOMENTS_MAX: Final = 6
-"""Of one example."""
+"""The report links at most this many moments of one example to the timeline."""
 _MENTION: Final = re.compile(r"\bprocess ([^\s,')]+)| at (-?\d+\.\d{6}) s\b")
 
 
 class HistoryMoment(NamedTuple):
-    """A time as `seconds` gives it, and a process if one is named."""
+    """A point in a history that an anomaly mentions: a time as `seconds` formats it, and maybe a
+    process."""
 
     time: str
     process: str | None = None
 
 
 class HistoryLine(NamedTuple):
-    """An operation, and its place in the history."""
+    """An operation, with its line's position in the history, counted from 0."""
 
     position: int
     op: Op
 
 
 def seconds(nanoseconds: int) -> str:
-    """Format a time as checkers do."""
+    """Format a time as seconds with six decimals, exactly as the checkers' sentences do."""
     return f"{nanoseconds / 1e9:.6f}"
 
 
 def of(example: Any) -> list[HistoryMoment]:
-    """The moments in an example."""
+    """Extract the times and processes that an example of an anomaly mentions."""
     found = []
     if isinstance(example, Mapping):
         for txn in example.get("transactions", {}).values():
@@ -54,10 +55,14 @@ def of(example: Any) -> list[HistoryMoment]:
 def located(
     history: Iterable[Op], moments: Iterable[HistoryMoment]
 ) -> dict[HistoryMoment, HistoryLine]:
-    """The line of each moment. Of several at one time, the named process's invocation is best."""
+    """Find the history's line for each moment.
+
+    Among several lines of the same time, the invocation by the named process is preferred.
+    """
     wanted: dict[str, list[HistoryMoment]] = {}
     for moment in moments:
         wanted.setdefault(moment.time, []).append(moment)
+    # Formatted times are rounded, and `op.time // 1000` is truncated, so it may be 1 µs lower.
     near = {round(float(time) * 1e6) - earlier for time in wanted for earlier in (0, 1)}
     best: dict[HistoryMoment, tuple[tuple[bool, bool], HistoryLine]] = {}
     for position, op in enumerate(history if wanted else ()):

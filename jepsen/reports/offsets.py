@@ -22,10 +22,10 @@ WIDTH: Final = 350
 HEIGHT: Final = 200
 LEFT: Final = 44
 LOGS_MAX: Final = 30
-"""The maximum number of logs. Logs with conflicts come first."""
+"""The report plots at most this many logs. Those with conflicts come first."""
 
 Points = dict[str, list[tuple[int, int]]]
-"""Points by category: position in the order of sending, and offset."""
+"""Maps each category to its points: a value's position in the order of sending, and its offset."""
 
 
 def draw(history: Iterable[Op]) -> list[Element]:
@@ -37,7 +37,8 @@ def draw(history: Iterable[Op]) -> list[Element]:
 
 
 def points(log: ObservedLog, acknowledged: set[int]) -> Points:
-    """The points of a log. Values that were never sent have no position, and are omitted."""
+    """Compute the points to plot for a log. Values that were never sent have no position, and are
+    omitted."""
     sent = {
         value: position
         for position, value in enumerate(sorted(log.writer, key=log.writer.__getitem__))

@@ -11,9 +11,9 @@ from jepsen.histories.operation import FAIL, INFO, OK
 from jepsen.reports.markup import element
 
 WORDS: Final = {True: "valid", False: "INVALID", None: "unknown"}
-"""By the validity of a verdict."""
+"""The word that reports show for each value of `Verdict.valid`."""
 COLOURS: Final = {OK: "#4493f8", FAIL: "#e5399b", INFO: "#f59e0b"}
-"""The colours of Jepsen's plots: blue, pink, orange."""
+"""Operations have the colours of Jepsen's plots: ok is blue, fail is pink, and info is orange."""
 
 
 def word(results: Mapping[str, Any]) -> str:
@@ -28,14 +28,16 @@ def word(results: Mapping[str, Any]) -> str:
 
 
 def badge(results: Mapping[str, Any]) -> Element:
-    """The outcome in its colour."""
+    """Render the outcome of a run as a coloured label. Unfinished runs and those with mutants are
+    grey."""
     said = word(results)
     counts = results["ended"] and not results.get("mutants")
     return element("span", said, class_=f"word {said if counts else 'unended'}")
 
 
 def availability(row: Mapping[str, Any]) -> dict[str, Any]:
-    """A row of the figure `availability`, with its targets and an endless outage in words."""
+    """Return a row of the figure `availability` for display, with targets and an endless outage in
+    words."""
     longest = row["without_writes_s"]
     return {
         **row,
@@ -45,7 +47,7 @@ def availability(row: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def legend(colours: Iterable[tuple[str, str]]) -> Element:
-    """Explain the colours of a chart."""
+    """Render a chart's legend from pairs of name and colour."""
     keys = (
         element("span", element("i", style=f"background: {colour}"), name, class_="key")
         for name, colour in colours

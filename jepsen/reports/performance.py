@@ -1,4 +1,4 @@
-"""Latency and number of operations."""
+"""Plots and summarizes the latency and the rate of a history's operations."""
 
 from __future__ import annotations
 
@@ -16,11 +16,11 @@ from jepsen.reports.markup import brief, table
 from jepsen.reports.outcomes import COLOURS
 
 OUTCOMES: Final = (OK, FAIL, INFO)
-"""The rarest come last, so that they are drawn on top."""
+"""Outcomes are drawn in this order, so that the rarest ones are on top."""
 QUANTILES: Final = (0.5, 0.95, 0.99, 1.0)
 HEIGHT: Final = 220
 BINS: Final = 60
-"""The number of time intervals for counts."""
+"""The run is divided into this many intervals to plot rates and quantiles."""
 LINE: Final = "#24292f"
 LOST: Final = "#cf222e"
 LEAST_NS: Final = 1000
@@ -28,14 +28,16 @@ ROWS_MAX: Final = 20
 
 
 class OperationTimes(NamedTuple):
-    """Times of operations in nanoseconds, in arrays with eight bytes per value."""
+    """The start times and durations of operations, in nanoseconds. Arrays need only 8 bytes per
+    value."""
 
     begun: array[int]
     took: array[int]
 
 
 class Performance:
-    """The times of all operations in a history, by name and outcome."""
+    """Collects the times of a history's operations by name and outcome, and draws charts of
+    them."""
 
     def __init__(
         self,
@@ -61,7 +63,8 @@ class Performance:
                 yield from zip(*times, strict=True)
 
     def summary(self) -> Element:
-        """A row for each name and outcome."""
+        """Render a table with the count and latency quantiles for each operation name and
+        outcome."""
         titles = ("operation", "ended", "count", "median", "95 %", "99 %", "longest")
         rows = []
         for (f, outcome), (_, took) in sorted(self._times.items())[:ROWS_MAX]:
@@ -129,7 +132,8 @@ class Performance:
 
 
 def quantile(ordered: Sequence[int], part: float) -> int:
-    """The smallest value that is not exceeded by this part of the values."""
+    """Return the smallest of the sorted values that at least this fraction of them do not
+    exceed."""
     return ordered[ceil(part * len(ordered)) - 1]
 
 

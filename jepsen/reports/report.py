@@ -1,4 +1,4 @@
-"""The HTML page of one run."""
+"""Assembles the HTML report of one run from its results and its history."""
 
 from __future__ import annotations
 
@@ -21,15 +21,17 @@ from jepsen.reports.performance import LINE, LOST, Performance
 from jepsen.workloads import odd_values
 
 TABLES: Final = ("availability", "effects", "no effect", "untested")
-"""Figures that have sections of their own, or are a part of another figure."""
+"""The report's header omits these figures, since they have their own sections or are part of
+another figure."""
 _KEY: Final = re.compile(r"key (.*?): ")
-"""The beginning of an explanation about one key."""
+"""Matches the start of an anomaly's explanation that is about one key, and captures the key."""
 EFFECTS: Final = {True: "yes", False: "no effect", None: "not checked"}
 
 
 @gc_disabled()
 def report(results: Mapping[str, Any], history: Iterable[Op]) -> bytes:
-    """Create the page. `results` are those of `jepsen.runs`; the history is read several times."""
+    """Render a run's report. `results` is the content of `results.json`; `history` is read several
+    times."""
     name = f"{results['system']} {results['workload']}"
     verdict = results["verdict"] if results["ended"] else {"anomalies": {}, "figures": {}}
     found, counts = verdict["anomalies"], verdict["figures"].get("anomalies", {})
@@ -50,7 +52,7 @@ def report(results: Mapping[str, Any], history: Iterable[Op]) -> bytes:
 
 
 def command(results: Mapping[str, Any]) -> str:
-    """The command that repeats the run."""
+    """Return the `quorate jepsen run` command that repeats the run with these results."""
     options = {
         "system": results["system"],
         "workload": results["workload"],
@@ -118,7 +120,8 @@ def _availability(results: Mapping[str, Any]) -> Iterator[Element]:
 
 
 def _effects(rows: Sequence[Mapping[str, Any]]) -> Iterator[Element]:
-    """The effect of each fault. `rows` are those of `jepsen.faults.evidence`."""
+    """Render the table of the faults' effects, from the rows that `jepsen.faults.evidence`
+    builds."""
     if rows:
         yield element("h2", "Effects of the faults")
         yield table(("time (s)", "fault", "targets", "effect", "seen"), map(_effect_cells, rows))
@@ -195,7 +198,7 @@ def _excerpt(lines: list[HistoryLine], at_fault: set[int], of: str) -> Iterator[
 
 
 def _of_key(history: Iterable[Op], key: str) -> list[HistoryLine]:
-    """The operations on one key, and the faults."""
+    """Select the history's lines that belong to operations on one key, or to faults."""
     keys: dict[int | str, str] = {}
     found = []
     for position, op in enumerate(history):

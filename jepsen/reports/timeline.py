@@ -26,13 +26,14 @@ WHOLE: Final = 600
 """The maximum length of a value in a tooltip."""
 RED: Final = "#cf222e"
 UNSEEN: Final = "#8c959f"
-"""For operations that complete after the excerpt."""
+"""An operation that completes after the end of the excerpt has this colour."""
 
 
 def excerpts(
     history: Iterable[HistoryLine], around: Iterable[int], first: int
 ) -> Iterator[list[HistoryLine]]:
-    """The first lines, and those around some positions."""
+    """Yield excerpts of a history: its `first` lines, and the lines near each position in
+    `around`."""
     lines, position = iter(history), 0
     for start, end in _joined([(0, first), *((at - AROUND, at + AROUND) for at in around)]):
         yield list(islice(lines, start - position, end - position))
@@ -53,10 +54,10 @@ def _joined(spans: Iterable[tuple[int, int]]) -> list[tuple[int, int]]:
 def draw(
     excerpt: Sequence[HistoryLine], at_fault: Collection[int], *, targets: bool = True
 ) -> Element:
-    """Draw an excerpt. Operations that began earlier or complete later reach its edge.
+    """Draw an excerpt of a history. Operations that began earlier or complete later reach its edge.
 
-    Operations with a line at the places `at_fault` have a red frame. With `targets`, links can lead
-    to these lines.
+    Operations with a line at one of the positions `at_fault` have a red frame. With `targets`,
+    these lines get anchors that links can lead to.
     """
     lines = [op for _, op in excerpt]
     wrong = {row: position for row, (position, _) in enumerate(excerpt) if position in at_fault}
@@ -86,7 +87,8 @@ def draw(
 
 
 def _columns(lines: Sequence[Op]) -> dict[int | str, int]:
-    """Assign a column to each process. Ended processes leave their column to new ones."""
+    """Assign a column to each process. A process that has finished leaves its column to a new
+    one."""
     rows: dict[int | str, tuple[int, int]] = {}
     for row, op in enumerate(lines):
         if op.process != NEMESIS:
@@ -132,7 +134,8 @@ def _box(column: int, rows: range, invoke: Op | None, end: Op | None, wrong: boo
 
 
 def _said(f: str, value: Any) -> str:
-    """An operation like `read 5`. Lists of operations need no name."""
+    """Format an operation, such as `read 5`. A transaction shows only its parts, without its
+    name."""
     if isinstance(value, list) and value and all(isinstance(part, list) for part in value):
         return elided("; ".join(" ".join(map(_text, part)) for part in value), WHOLE)
     return f if value is None else f"{f} {_text(value)}"

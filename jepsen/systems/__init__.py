@@ -1,7 +1,14 @@
-"""Systems under test. Each run starts a new system on this machine.
+"""The adapters of the systems under test. `SYSTEMS` has them by name.
 
 `system` has the interface of an adapter. `processes` is the base class of most systems, whose nodes
-are child processes.
+are child processes. `brokers` extends it for Kafka's protocol, with `kafka_clients`, and
+`quorate_nodes` for nodes that run quorate. `clocks` gives single nodes a wrong time.
+
+- Brokers: `quorate`, `kafka` (with `kafka_jars`), and `kafka_compatible` for any other. `registry`
+  adds schema registries to quorate.
+- Key-value stores: `store`, `store_locks` and `etcd`. `syncobj` is a program for PySyncObj. The
+  nodes of `store_locks` and `syncobj` can run `store_locks_node` and `syncobj_node`.
+- Others: `postgres` and `redis`.
 """
 
 from __future__ import annotations

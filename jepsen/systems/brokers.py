@@ -27,9 +27,9 @@ class ClientSecurity(NamedTuple):
     """TLS and credentials of the clients, from `--client-config`."""
 
     settings: Mapping[str, str] = MappingProxyType({})
-    """For librdkafka."""
+    """The TLS and SASL settings in librdkafka's form."""
     security: Security = Security()
-    """The same for our own client."""
+    """The TLS and SASL settings in the form of our own Kafka client."""
 
 
 class BrokerSystem(Processes):
@@ -39,13 +39,13 @@ class BrokerSystem(Processes):
 
     separate_clients: ClassVar[frozenset[str]] = frozenset(["txn"])
     relay: Callable[[], Relay] = PassThrough
-    """For the connections of clients."""
+    """Creates the relay that a proxy applies to each client connection."""
     no_reassignments = ""
     client_security = ClientSecurity()
     left_behind: Sequence[str] = ()
-    """See `System`."""
+    """After `stop`, this describes whatever the run could not remove from the cluster."""
     _scattered = False
-    """Some partitions may have few replicas."""
+    """Whether a reassignment has left partitions with few replicas, which `heal` has to undo."""
 
     @cached_property
     def clients(self) -> dict[int, int]:
@@ -65,11 +65,11 @@ class BrokerSystem(Processes):
         self.kafka_clients().create_topics(self.addresses(1), self.start_timeout_s)
 
     def topic_configs(self) -> Mapping[str, str]:
-        """Settings of the topics of the keys."""
+        """Return the topic settings for the workloads' ordinary topics."""
         return {}
 
     def listens(self, node: int) -> bool:
-        """True if clients can connect to the node."""
+        """Return whether the node accepts TCP connections from clients."""
         try:
             socket.create_connection(self.address(node), 1).close()
         except OSError:
@@ -77,14 +77,14 @@ class BrokerSystem(Processes):
         return True
 
     def bootstrap(self, first: int = 1) -> str:
-        """The addresses of all brokers, in the format of Kafka's clients."""
+        """Return `bootstrap.servers` with all brokers, beginning with the node `first`."""
         return ",".join(f"{host}:{port}" for host, port in self.addresses(first))
 
     def addresses(self, first: int) -> list[Address]:
         return [self.address(node) for node in sorted(self.nodes, key=lambda node: node != first)]
 
     def address(self, node: int) -> Address:
-        """Where clients reach the node."""
+        """Return the address at which clients reach the node."""
         return Address(self.links.address(node), self.clients[node])
 
     def current_leaders(self) -> Mapping[Hashable, int | None]:
@@ -113,7 +113,7 @@ class BrokerSystem(Processes):
         self._scattered = False
 
     def kafka_clients(self) -> KafkaClients:
-        """What makes the clients of this cluster."""
+        """Return the factory for this cluster's clients."""
         return KafkaClients(
             replicas=len(self.nodes),
             topic_settings=self.topic_configs(),

@@ -1,4 +1,4 @@
-"""Wrong wall clocks for single nodes; the machine's clock stays right."""
+"""Gives single nodes a wrong wall clock through LD_PRELOAD; the machine's clock stays right."""
 
 from __future__ import annotations
 
@@ -13,20 +13,23 @@ from raftlog import system
 
 SOURCE: Final = Path(__file__).with_name("clock.c")
 _WRONG_NS: Final = struct.Struct("=q")
-"""A node's file has two: the error of its clock, and the last error that it has read."""
+"""A node's clock file holds two such numbers, in nanoseconds: the error to add to its clock, and
+the last error that the node has read."""
 
 
 class Clocks:
-    """The wall clocks of nodes whose processes get the time from libc."""
+    """Controls the wall clocks of nodes whose processes get the time from libc."""
 
     def __init__(self, directory: Path, reason: str = "") -> None:
-        """`reason`: why clock faults are impossible for this system."""
+        """`reason` says why clock faults are impossible for this system; it is empty if they are
+        possible."""
         self._library = directory / "clock.so"
         self._reason = reason
         self._ready = False
 
     def prepare(self) -> str:
-        """Call this before the nodes start. Returns the reason if clock faults are impossible."""
+        """Compile the preloaded library before the nodes start. Return why clock faults are
+        impossible, or ""."""
         compiler = shutil.which("cc")
         if self._reason:
             return self._reason
@@ -49,18 +52,20 @@ class Clocks:
         return "" if self._ready else f"cc failed (Debian: libc6-dev): {done.stderr.strip()}"
 
     def environment(self, node: int) -> Mapping[str, str]:
-        """The environment in which to start a node. It starts with the right time."""
+        """Reset a node's clock to the right time, and return the environment variables to start it
+        with."""
         if not self._ready:
             return {}
         self._write(node, 0)
         return {"LD_PRELOAD": str(self._library), "WRONG_CLOCK_FILE": str(self._file(node))}
 
     def set(self, node: int, wrong_s: float) -> None:
-        """Set a clock ahead, or behind if negative. 0 ends a fault: see `was_wrong`."""
+        """Set a node's clock ahead by `wrong_s`, or back if that is negative. 0 also resets
+        `was_wrong`."""
         self._write(node, *([int(wrong_s * 1e9)] if wrong_s else [0, 0]))
 
     def was_wrong(self, node: int) -> bool:
-        """Whether the node has read a wrong time during this fault."""
+        """Return whether the node has read a wrong time during the current fault."""
         return any(self._file(node).read_bytes()[_WRONG_NS.size :])
 
     def _write(self, node: int, *values: int) -> None:

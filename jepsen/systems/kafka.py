@@ -1,4 +1,4 @@
-"""Apache Kafka: brokers that are also controllers (KRaft)."""
+"""The adapter for Apache Kafka in KRaft mode, where each broker is also a controller."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ OPTIONS: Final = (
     *("-server", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20"),
     *("-XX:InitiatingHeapOccupancyPercent=35", "-XX:+ExplicitGCInvokesConcurrent"),
 )
-"""The options of Kafka's own start script, except for the heap size."""
+"""These are the JVM options of Kafka's own start script, except for the heap size."""
 LOGGING: Final = """
 appender.console.type = Console
 appender.console.name = console
@@ -52,12 +52,13 @@ class KafkaSystem(BrokerSystem):
         heap: str = "512m",
         settings: Mapping[str, str] = MappingProxyType({}),
     ) -> None:
-        """`settings`: more of them, for every broker."""
+        """`settings` are added to the configuration of every broker."""
         super().__init__(directory, links, nodes)
         self._more = settings
         self._heap = heap
         self.began = 0.0
-        """Start time of the first process (`time.perf_counter`), after the formatting."""
+        """The `time.perf_counter` at which the first broker was started, after formatting the
+        directories."""
 
     def command(self, node: int) -> list[str]:
         self.host_of(node).upload(jars.JARS)
@@ -70,7 +71,8 @@ class KafkaSystem(BrokerSystem):
         return self.directory / f"{node}.properties"
 
     def start(self) -> None:
-        """Also run a transaction: the first one creates internal topics, which takes a while."""
+        """Start the brokers, and run a transaction: the first one creates internal topics, which is
+        slow."""
         super().start()
         self.wait_until(self._ends_transactions)
 
@@ -100,7 +102,7 @@ class KafkaSystem(BrokerSystem):
         self.heal()
 
     def settings(self, node: int) -> dict[str, object]:
-        """The content of a broker's file."""
+        """Return the settings for a broker's properties file."""
         voters = [f"{each}@{self.for_peers(each)}" for each in self.nodes]
         bound, advertised = (
             f"PLAINTEXT://{join(host, self.clients[node])},"

@@ -1,4 +1,4 @@
-"""The clients of all workloads for brokers that speak Kafka's protocol."""
+"""Creates the clients of all workloads for brokers that speak Kafka's protocol."""
 
 from __future__ import annotations
 
@@ -29,8 +29,10 @@ from raftlog.addresses import join
 
 @dataclass(frozen=True)
 class KafkaClients:
-    """Makes the clients of one cluster. Brokers are pairs of host and port; a client prefers the
-    first one."""
+    """Creates the workloads' clients and topics for one cluster with Kafka's protocol.
+
+    Brokers are given as pairs of host and port. A client prefers the first one.
+    """
 
     kinds: ClassVar[frozenset[str]] = frozenset(
         ["queue", "group", "txn", "offsets", "admin", "share", "table"]
@@ -38,17 +40,17 @@ class KafkaClients:
 
     replicas: int = 3
     name: str = kafka.NAME
-    """What the names of topics, groups and transactional ids begin with."""
+    """The names of topics, consumer groups and transactional ids begin with this prefix."""
     topic_settings: Mapping[str, str] = field(default_factory=dict)
-    """Of the topics that `create_topics` makes."""
+    """`create_topics` gives its topics these settings."""
     table_settings: Mapping[str, str] = field(default_factory=lambda: tables.BY_TIME)
-    """Of the compacted topic."""
+    """The compacted topic of the workload `table` gets these settings."""
     producer_settings: Mapping[str, Any] = field(default_factory=dict)
-    """librdkafka's, for the kinds `queue` and `group`."""
+    """Additional librdkafka settings for the producers of the client kinds `queue` and `group`."""
     client_settings: Mapping[str, str] = field(default_factory=dict)
-    """TLS and credentials, for librdkafka."""
+    """The TLS and SASL settings for the clients that use librdkafka."""
     security: Security = field(default_factory=Security)
-    """The same for the other clients."""
+    """The TLS and SASL settings for the clients that use our own Kafka client."""
 
     def create_topics(self, brokers: Sequence[tuple[str, int]], timeout_s: float = 60) -> None:
         """Create the topics that the workloads need beforehand. Raises Unsuitable."""
@@ -65,7 +67,8 @@ class KafkaClients:
     def client(
         self, kind: str, brokers: Sequence[tuple[str, int]], instance: str | None = None
     ) -> Client:
-        """A new client of one of the `kinds`. With `instance`, one of `offsets` is static."""
+        """Create a client of one of the `kinds`. `instance` makes an `offsets` client a static
+        member."""
         addresses, network = [Address(*each) for each in brokers], sockets(self.security)
         if kind in ("offsets", "share"):
             partitions = {key: kafka.place(key, self.name) for key in KEYS}
@@ -103,13 +106,14 @@ class KafkaClients:
         return f"dlq.{self.name}"
 
     def connect(self, brokers: Sequence[tuple[str, int]], timeout_s: float) -> protocol.Client:
-        """A client for administration, which repeats its requests for this long."""
+        """Create a client for administration, which retries its requests for `timeout_s`."""
         addresses = [Address(*each) for each in brokers]
         network = Sockets(kafka.NAME, self.security, doubts_settings=True)
         return protocol.Client(network, addresses, timeout_s=timeout_s)
 
     def remove(self, brokers: Sequence[tuple[str, int]], timeout_s: float = 30) -> list[str]:
-        """Delete the topics and groups of these clients. Returns what is left, with the reasons."""
+        """Delete these clients' topics and groups. Return a description of each that is left, and
+        why."""
         with closing(self.connect(brokers, timeout_s)) as client:
             try:
                 return run(self._remove(client))

@@ -1,4 +1,4 @@
-"""Any broker with Kafka's protocol, given by commands or by the addresses of a running cluster."""
+"""The adapter for any broker with Kafka's protocol, given by shell commands or by its addresses."""
 
 from __future__ import annotations
 
@@ -39,15 +39,20 @@ NEEDS: Final = {
     "freeze": ("pause",),
     "command": ("fault",),
 }
-"""The commands without which a fault is not injected into nodes that are no child processes."""
+"""If the nodes are not child processes, each of these faults needs the user to give these
+commands."""
 PAIRS: Final = (("pause", "resume"), ("fault", "heal"))
 OF_CLIENTS: Final = ("kill-clients", "pause-clients")
 """These faults touch only the suite's own processes."""
 
 
 class KafkaCompatible(BrokerSystem):
-    """See docs/jepsen/brokers.md. Without `stop`, the command `start` stays in the foreground, and
-    its node is treated like a built-in one. With `stop`, nodes get only the user's commands."""
+    """A cluster of any brokers with Kafka's protocol. See docs/jepsen/brokers.md.
+
+    Without the option `stop`, the command `start` stays in the foreground, and its node is a child
+    process that gets signals like a built-in one. With `stop`, nodes are controlled only through
+    the user's commands.
+    """
 
     kinds = KafkaClients.kinds
     no_reassignments = "the suite moves only the partitions of its built-in brokers"
@@ -81,7 +86,8 @@ class KafkaCompatible(BrokerSystem):
 
     @classmethod
     def node_count(cls, asked: int | None) -> int:
-        """This is asked before a run, so it also refuses options that do not fit together."""
+        """Return the number of nodes. This is called before a run, so it also refuses conflicting
+        options."""
         given, count = cls._commands(), len(cls._given_addresses())
         if not count and "start" not in given:
             raise Unsuitable(
@@ -115,7 +121,7 @@ class KafkaCompatible(BrokerSystem):
 
     @classmethod
     def refuses(cls, fault: str) -> str:
-        """Why the fault is not injected; see `System`."""
+        """Return why this fault cannot be injected with the given options, or "" if it can."""
         needed = ("fault",) * (fault == "command") if cls._are_children() else NEEDS.get(fault, ())
         if missing := [name for name in needed if name not in cls._commands()]:
             return f"no command was given: -O {missing[0]}=COMMAND"
@@ -130,12 +136,15 @@ class KafkaCompatible(BrokerSystem):
         super().__init__(directory, links, nodes)
         self._name = f"{NAME}-{secrets.token_hex(4)}"
         self._up: set[int] = set()
-        """Nodes that are no child processes, and should be running."""
+        """The nodes that were started and not stopped since. This matters if they are not child
+        processes."""
         self._found_running: set[int] = set()
-        """Those that ran before this run, and so have to run after it."""
+        """The nodes that were running before the run began, and so must be left running after
+        it."""
         self._starters: list[subprocess.Popen[bytes]] = []
         self._starting: dict[int, subprocess.Popen[bytes]] = {}
-        """The last of them for each node, until it is stopped: it may be the node itself."""
+        """Each node's latest `start` command, until the node is stopped. The command may be the
+        node itself."""
         self._has_topics = False
         self._brokers = len(nodes)
 
@@ -172,7 +181,10 @@ class KafkaCompatible(BrokerSystem):
 
     @cached_property
     def _unfit_for_share(self) -> str:
-        """Without short locks and dead letters, records would seem lost."""
+        """The settings that the brokers lack for the workload `share`, or "" if they have all.
+
+        Without short acquisition locks and dead letters, records would seem lost.
+        """
         with closing(self.kafka_clients().connect(self.addresses(1), self.start_timeout_s)) as ask:
             try:
                 broker = run(ask.metadata([])).brokers[0]
@@ -197,7 +209,7 @@ class KafkaCompatible(BrokerSystem):
         self.kafka_clients().create_topics(self.addresses(1), self.start_timeout_s)
 
     def _serves(self, node: int) -> bool:
-        """Raises Unsuitable if waiting cannot help."""
+        """Return whether the node serves. Raise Unsuitable if waiting longer cannot help."""
         self.check_commands()
         with closing(self.kafka_clients().connect([self.address(node)], ASK_S)) as client:
             try:
@@ -210,7 +222,10 @@ class KafkaCompatible(BrokerSystem):
         return bool(self.servers) or self._brokers >= len(self.nodes)
 
     def stop(self) -> None:
-        """Every step is tried, also after one has failed."""
+        """Remove the run's topics, and stop the nodes that it started. A failed step skips no
+        other."""
+        # The steps run in reverse order: first the heal, because deleting the topics needs running
+        # brokers, and only then are nodes stopped.
         with ExitStack() as steps:
             steps.callback(super().stop)
             steps.callback(self._forget_starters)
@@ -226,7 +241,10 @@ class KafkaCompatible(BrokerSystem):
             self.left_behind = self.kafka_clients().remove(self.addresses(1))
 
     def _await_starts(self) -> None:
-        """The last ones may still fail. One that goes on is taken for its node."""
+        """Wait briefly for the latest `start` commands, which may still fail.
+
+        A command that keeps running is taken to be the node itself.
+        """
         deadline = time.monotonic() + ASK_S
         for process in list(self._starting.values()):
             with suppress(subprocess.TimeoutExpired):
@@ -244,7 +262,11 @@ class KafkaCompatible(BrokerSystem):
         return self._words("start", node)
 
     def _words(self, name: str, node: int) -> list[str]:
-        """The user's text goes to the shell as it is: all values are in variables."""
+        """Build the command line for one of the user's commands.
+
+        The user's text reaches the shell unchanged, and all values are passed in environment
+        variables.
+        """
         host, port = self.address(node)
         variables = {"NODE": node, "HOST": host, "PORT": port}
         if not self.servers:
@@ -259,7 +281,8 @@ class KafkaCompatible(BrokerSystem):
         return ["env", *(f"{name}={value}" for name, value in variables.items()), *words]
 
     def _do(self, name: str, node: int) -> None:
-        """Run one of the user's commands to its end. Raises Unsuitable."""
+        """Run one of the user's commands and wait for it. Raise Unsuitable if it fails or times
+        out."""
         if self.links.is_local:
             process = self._detached(name, node)
             try:
@@ -276,7 +299,7 @@ class KafkaCompatible(BrokerSystem):
             raise Unsuitable(f"the command {name} of node {node} {said}")
 
     def _detached(self, name: str, node: int) -> subprocess.Popen[bytes]:
-        """What such a command leaves running is the user's: the end of the run does not end it."""
+        """Start one of the user's commands so that whatever it leaves running outlives the run."""
         with (self.directory / f"{node}.log").open("ab") as log:
             return subprocess.Popen(
                 [*self.links.enter(node), *self._words(name, node)],
@@ -298,7 +321,8 @@ class KafkaCompatible(BrokerSystem):
         self.check_commands()
 
     def check_commands(self) -> None:
-        """Raises Unsuitable once for each `start` that has failed. Nobody waits for its end."""
+        """Raise Unsuitable, once, for each `start` command that has failed, since nobody waits for
+        these."""
         for node, process in list(self._starting.items()):
             if (code := process.poll()) and self._starting.pop(node, None) is process:
                 said = f"ended with exit code {code}: {self._last_words(node)}"
@@ -317,7 +341,8 @@ class KafkaCompatible(BrokerSystem):
         return node in self._up and not (node in self._running and self._running[node].poll())
 
     def ended(self) -> list[tuple[int, str]]:
-        """A `start` that leaves its node in the background ends with the exit code 0."""
+        """List the nodes that stopped by themselves, ignoring a daemonizing `start` that exited
+        with 0."""
         found = super().ended()
         if self._are_children():
             return found
@@ -353,10 +378,11 @@ class KafkaCompatible(BrokerSystem):
             self._do("resume", node)
 
     def own_fault(self, nodes: Collection[int], *, begins: bool) -> None:
-        """See `System`."""
+        """Run the user's command `fault`, or else `heal`, for each node, even if one of them
+        fails."""
         with ExitStack() as steps:
             for node in nodes:
                 steps.callback(self._do, "fault" if begins else "heal", node)
 
     def dump(self) -> None:
-        """SIGQUIT ends programs that do not expect it."""
+        """Do nothing: the usual SIGQUIT would kill a broker that does not expect it."""

@@ -1,4 +1,5 @@
-"""Kafka's jars, fetched by Maven according to `kafka_jars.xml`, and its command-line tools."""
+"""Fetches Kafka's jars with Maven, as `kafka_jars.xml` lists them, and runs Kafka's command-line
+tools."""
 
 from __future__ import annotations
 
@@ -15,19 +16,19 @@ COMPLETE = ".complete"
 PACKAGE = "org.apache.kafka.tools."
 TOOL_S = 90.0
 SHORT_LIVED = ("-Xmx192m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xshare:auto")
-"""Options for short programs."""
+"""These JVM options make short-lived tools start fast and use little memory."""
 
 
 class MissingTool(Exception):
-    """A missing program or file; the message says which."""
+    """Java, Maven or Kafka's jars are not available. The message says which."""
 
 
 class Ended(NamedTuple):
-    """The result of a tool. The exit code is negative after a timeout."""
+    """The result of running one of Kafka's tools. The exit code is negative after a timeout."""
 
     code: int
     output: str
-    """Standard output and standard error."""
+    """The tool's standard output and standard error, interleaved."""
 
 
 def install(pom: Path = POM, jars: Path = JARS) -> None:

@@ -1,4 +1,4 @@
-"""One server of PostgreSQL, at any of its isolation levels."""
+"""The adapter for a single PostgreSQL server, at any of its isolation levels."""
 
 from __future__ import annotations
 
@@ -19,10 +19,14 @@ MODELS: Final = {
     "repeatable-read": "strong-snapshot-isolation",
     "serializable": "strict-serializable",
 }
-"""What chapter 13.2 of the manual promises at each level. Read uncommitted is read committed there.
-All are `strong`, because a snapshot has all that was committed before it."""
+"""The consistency model that chapter 13.2 of PostgreSQL's manual promises for each isolation level.
+
+Read uncommitted behaves as read committed there. All are `strong`, because a snapshot has all that
+was committed before it.
+"""
 SEVERAL_STATEMENTS: Final = frozenset(["append", "rw-register", "bank"])
-"""Kinds of clients that depend on the level. A single statement is atomic at all of them."""
+"""The guarantees of these kinds of clients depend on the isolation level. The others use single
+statements, which are atomic at every level."""
 SETTINGS: Final = {
     "unix_socket_directories": "",
     "max_connections": "300",
@@ -62,11 +66,13 @@ if [ ! -e "$home/data" ]; then
 fi
 exec $as "$bin/postgres" -D "$home/data" "$@"
 """
-"""Starts the server, with all that depends on its machine."""
+"""This script starts the server. It runs on the node's machine, so it makes all decisions that
+depend on that machine."""
 
 
 class Postgres(Processes):
-    """The default settings, except that deadlocks are found sooner."""
+    """One PostgreSQL server with its default settings, except that deadlocks are detected
+    sooner."""
 
     kinds: ClassVar[frozenset[str]] = SEVERAL_STATEMENTS.union(
         ["register", "set", "counter", "unique-ids"]

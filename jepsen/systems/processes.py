@@ -31,7 +31,11 @@ LOG_LINE_MAX: Final = 300
 
 
 class Processes:
-    """All of `System` except `start` and `client`. Each node has a log file for all its starts."""
+    """The base class for an adapter whose nodes are processes.
+
+    It implements `System`, except for `start` and `client`. A subclass provides those, and
+    `command`. The output of all starts of a node goes to one log file.
+    """
 
     separate_clients: ClassVar[frozenset[str]] = frozenset()
     no_clock_faults: ClassVar[str] = ""
@@ -45,7 +49,7 @@ class Processes:
     no_reassignments: ClassVar[str] = "it has no partitions that can move"
     """Why partitions cannot move to other nodes; empty if they can."""
     stop_signal: ClassVar[signal.Signals] = signal.SIGTERM
-    """Shuts a node down."""
+    """This signal asks a node to shut down gracefully."""
     start_timeout_s = READY_S
     """How long nodes may take to serve after their start; `--start-timeout` sets it."""
     failover_s: float | None = None
@@ -54,12 +58,12 @@ class Processes:
 
     @classmethod
     def node_count(cls, asked: int | None) -> int:
-        """See `System`."""
+        """Return the number of nodes: what `--nodes` asks for, or else three."""
         return asked or NODES
 
     @classmethod
     def promised_model(cls, kind: str) -> str | None:
-        """See `System`."""
+        """Return None, so that each workload checks its default consistency model."""
         return None
 
     def __init__(
@@ -80,7 +84,7 @@ class Processes:
         self.__hosts: dict[int, Host] = {}
 
     def host_of(self, node: int) -> Host:
-        """The machine on which the node runs."""
+        """Return the `Host` for the local or remote machine on which the node runs."""
         if node not in self.__hosts:
             log = self.directory / f"{node}.log"
             local = LocalHost(self._reaper, self.directory, log, self.links.enter(node))
@@ -101,7 +105,8 @@ class Processes:
         return "only requests of Kafka's protocol can be distinguished"
 
     def _ports(self, relay: Callable[[], Relay] = PassThrough, port: int = 0) -> dict[int, int]:
-        """Free ports, or this one for all nodes."""
+        """Pick a free port for each node, or use `port` for all, and publish them through the
+        links."""
         picked = [port] * len(self.nodes) if port else free_ports.pick(len(self.nodes))
         ports = dict(zip(self.nodes, picked, strict=True))
         for node, each in ports.items():
@@ -109,19 +114,19 @@ class Processes:
         return ports
 
     def free_port(self) -> int:
-        """One more port of this machine, which no fault affects."""
+        """Pick an additional free port on this machine, which no network fault affects."""
         return free_ports.pick(1)[0]
 
     def for_clients(self, node: int) -> str:
-        """Host and port for clients."""
+        """Return the `host:port` at which clients reach the node through the links."""
         return f"{self.links.address(node)}:{self.clients[node]}"
 
     def for_peers(self, node: int) -> str:
-        """Host and port for peers."""
+        """Return the `host:port` at which other nodes reach the node through the links."""
         return f"{self.links.address(node)}:{self.peers[node]}"
 
     def command(self, node: int) -> Sequence[str]:
-        """The command that starts a node, also after a restart."""
+        """Return the command that starts a node. It is used for every restart too."""
         raise NotImplementedError
 
     def _start(self, node: int) -> None:
@@ -133,11 +138,11 @@ class Processes:
 
     @property
     def pids(self) -> tuple[int, ...]:
-        """The processes of all running nodes, if they are on this machine."""
+        """The process ids of the started nodes. This is empty if they run on other machines."""
         return tuple(process.pid for process in self._running.values() if self.links.is_local)
 
     def running(self) -> list[int]:
-        """The nodes that are neither down nor paused."""
+        """List the nodes that are neither down nor paused."""
         return [node for node in self.nodes if self._runs(node) and node not in self._stopped]
 
     def _runs(self, node: int) -> bool:
@@ -145,7 +150,8 @@ class Processes:
         return process is not None and process.poll() is None
 
     def wait_until(self, serves: Callable[[int], bool]) -> None:
-        """Wait until all nodes serve. Raises Unsuitable."""
+        """Poll `serves` until it is true for every node. Raise Unsuitable if one exits or takes too
+        long."""
         deadline = time.monotonic() + self.start_timeout_s
         for node in self.nodes:
             while not serves(node):
@@ -168,15 +174,17 @@ class Processes:
         return None
 
     def current_leaders(self) -> Mapping[Hashable, int | None]:
-        """See `System`."""
+        """Return the whole system's leader under the key None. A system with partitions overrides
+        this."""
         return {None: self.leader()}
 
     def current_replicas(self) -> Mapping[Hashable, Collection[int]]:
-        """See `System`."""
+        """Return the nodes that hold each partition. By default, a system has no partitions."""
         return {}
 
     def process_state(self, node: int) -> State | None:
-        """See `System`."""
+        """Return whether the node's processes are running, paused or down; None if that is
+        unknown."""
         process = self._running.get(node)
         return "down" if process is None else process.state()
 
@@ -215,10 +223,17 @@ class Processes:
             self._running[node].signal(number.name)
 
     def hand_over(self, node: int | None) -> None:
-        """See `System`. Only called if leadership transfers are possible."""
+        """Transfer the node's leaderships to others. A subclass implements this if it clears
+        `no_transfers`."""
         raise NotImplementedError
 
     def replace(self, node: int) -> None:
+        # The node's data is only given up if all others have theirs. From then on the node is in
+        # `_lost`, so that `heal` does not restart it with its old files, but retries this
+        # replacement. The files are erased only after the change of members has succeeded.
+        # A node is only given up if all nodes have their data. From then on it is in `_lost`, so
+        # that `heal` does not restart it with its old files, but retries this replacement. The
+        # files are erased only after the change of members has succeeded.
         if node not in self._lost:
             if len(self.running()) == len(self.nodes):  # one of them may still be starting
                 self.repeat(self._require_complete, STARTING_S)
@@ -233,7 +248,8 @@ class Processes:
         self.start_empty(node)
 
     def _require_complete(self) -> None:
-        """Each change of the members needs the other nodes. Raises Failed and Unknown."""
+        """Raise Failed or Unknown unless all nodes have their data, so that the cluster can lose
+        one."""
         if self._lost or not self.is_complete():
             raise Failed("another node does not have all data yet")
 
@@ -242,22 +258,26 @@ class Processes:
         self._start(node)
 
     def is_complete(self) -> bool:
-        """True if all nodes have joined the cluster, with their data. Raises Failed and Unknown."""
+        """Return whether all nodes have joined the cluster with their data. May raise Failed or
+        Unknown."""
         raise NotImplementedError
 
     def change_members(self, node: int) -> None:
-        """Let the other nodes accept a new one at this node's address. It may be repeated.
+        """Make the other nodes accept a new member at this node's address. This must be safe to
+        repeat.
 
-        Only called if nodes can be replaced. Raises Failed and Unknown.
+        It is only called if nodes can be replaced, and may raise Failed or Unknown.
         """
         raise NotImplementedError
 
     def reassign(self, random: Random) -> None:
-        """See `System`. Only called if partitions can move."""
+        """Move some partitions to random nodes. A subclass implements this if it clears
+        `no_reassignments`."""
         raise NotImplementedError
 
     def heal(self, but: Collection[int] = ()) -> None:
-        """Heal all nodes `but` these."""
+        """Resume paused nodes, restart stopped ones and finish replacements, except for the nodes
+        in `but`."""
         self._go_on(but)
         for node in self.nodes:
             if node not in but and node not in self._lost and not self._runs(node):
@@ -266,8 +286,10 @@ class Processes:
             self.repeat(partial(self.replace, node))
 
     def repeat(self, change: Callable[[], None], limit_s: float | None = None) -> None:
-        """Repeat a change until it succeeds: nodes may still be starting. Raises Failed and
-        Unknown."""
+        """Retry a change until it succeeds, since nodes may still be starting.
+
+        After `limit_s`, by default `start_timeout_s`, raise its last Failed or Unknown.
+        """
         deadline = time.monotonic() + (limit_s or self.start_timeout_s)
         while True:
             try:
@@ -302,7 +324,8 @@ class Processes:
 
 
 def _words(command: object) -> list[str]:
-    """What an adapter's `command` has returned. Raises Unsuitable."""
+    """Convert what an adapter's `command` returned to words. Raise Unsuitable if it is not a
+    list."""
     if isinstance(command, str) or not isinstance(command, Iterable):
         what = "None" if command is None else f"a {type(command).__name__}"
         raise Unsuitable(f"the adapter's command() returned {what}, not a list of strings")

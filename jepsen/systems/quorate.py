@@ -1,4 +1,4 @@
-"""A cluster of quorate's brokers."""
+"""The adapter for a cluster of quorate's brokers."""
 
 from __future__ import annotations
 
@@ -31,14 +31,18 @@ from partitions.client.cluster import describe_quorum
 from raftlog.metrics.parsing import families
 
 JOINS_S: Final = 15.0
-"""How long a fault waits for a new node to join: the session of the former one has to end."""
+"""A replacement waits this many seconds for the new node to join: the former one's session has to
+expire."""
 TIERED: Final = {"remote.storage.enable": "true", "local.retention.ms": "2000"}
 READ_BYTES: Final = "kafka_server_brokertopicmetrics_remotefetchbytes_total"
 
 
 class Quorate(QuorateNodes, BrokerSystem):
-    """Default settings, except that groups start without the initial rebalance delay, that
-    compaction and retention are checked every second, and that locks of share groups are short."""
+    """A quorate cluster with nearly its default settings.
+
+    Consumer groups start without the initial rebalance delay, compaction and retention are checked
+    every second, and the acquisition locks of share groups are short.
+    """
 
     kinds = BrokerSystem.kinds | {"table", "delay"}
     no_transfers = no_replacements = ""
@@ -50,11 +54,12 @@ class Quorate(QuorateNodes, BrokerSystem):
         super().__init__(directory, links, nodes)
         self._cluster = secrets.token_hex(16)
         self._replaced: set[int] = set()
-        """Nodes that joined a running cluster."""
+        """The nodes that replaced a lost one, and so had to join a running cluster."""
         self._empty: int | None = None
-        """A node that has no partitions yet."""
+        """A replacement node to which the partitions have not been reassigned yet, if there is
+        one."""
         self._filling = False
-        """The replicas of a new node may still be incomplete."""
+        """Whether the replicas of a replacement node may still be catching up."""
 
     def command(self, node: int) -> list[str]:
         return self.quorate(node, "broker", "start", "--config", str(self._config(node)))
@@ -74,7 +79,8 @@ class Quorate(QuorateNodes, BrokerSystem):
         return TIERED if self.tiered else {}
 
     def tiering(self) -> tuple[int, int]:
-        """The segments in the store, and the bytes that the running nodes have read from it."""
+        """Return the number of segments in the object store, and the bytes that running nodes read
+        from it."""
         read_bytes = 0.0
         for node in self.running():
             port = HTTPConnection(self.links.address(node), self._admin[node], timeout=READY_S)
@@ -111,7 +117,7 @@ class Quorate(QuorateNodes, BrokerSystem):
                 raise Unsuitable(errors.decode().strip())
 
     def leader(self) -> int | None:
-        """The controller."""
+        """Return the node of the controller, or None if no broker names one."""
         seen = (ask(self.address(node), describe_quorum) for node in self.clients)
         parts = (
             part
@@ -137,7 +143,7 @@ class Quorate(QuorateNodes, BrokerSystem):
         )
 
     def change_members(self, node: int) -> None:
-        """Nothing: the new node gets the vote of the former one when it has the metadata."""
+        """Do nothing: the new node takes over the former one's vote once it has the metadata."""
 
     def start_empty(self, node: int) -> None:
         self._replaced.add(node)
@@ -158,7 +164,8 @@ class Quorate(QuorateNodes, BrokerSystem):
         return self._empty is None and all(ask_any([each], look) for each in self.addresses(1))
 
     def reassign(self, random: Random) -> None:
-        """No partition moves from nodes with its data while a new node does not have all of it."""
+        """Move partitions, but refuse while a replacement node lacks data that the others must
+        keep."""
         if self._filling and not self.is_complete():
             raise Failed("a new node does not have all partitions yet")
         self._filling = False
@@ -209,7 +216,8 @@ class Quorate(QuorateNodes, BrokerSystem):
         }
 
     def _configure(self, node: int) -> None:
-        """Write a TOML file. Strings, numbers and booleans have the same syntax in JSON."""
+        """Write a node's TOML configuration. JSON has the same syntax for strings, numbers and
+        booleans."""
         lines = [
             f'"{name}" = {json.dumps(value, ensure_ascii=False)}\n'
             for name, value in self.settings(node).items()

@@ -12,14 +12,15 @@ QUORATE: Final = tuple(launcher.quorate())
 
 
 class QuorateNodes(Processes):
-    """The nodes' disks can fail, because the suite can replace quorate's file system."""
+    """The base of systems whose nodes run quorate, and so can have failing disks and mutants."""
 
     no_disk_faults = ""
     mutants: Sequence[str] = ()
     """Names of deliberate bugs to start the nodes with."""
 
     def quorate(self, node: int, *arguments: str) -> list[str]:
-        """The command that starts a node."""
+        """Return the command that runs `quorate` with these arguments, with any mutants or failing
+        disk."""
         broken = [*self.disks.arguments(node), *self.mutants]
         if not broken:
             return [*QUORATE, *arguments]

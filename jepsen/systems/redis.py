@@ -1,4 +1,4 @@
-"""Redis in its usual setup: a primary with replicas, and Sentinels that elect the next primary."""
+"""The adapter for Redis in its usual setup: a primary, replicas, and Sentinels for failover."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Two instances of quorate's schema registry, on a cluster of its brokers."""
+"""The adapter for two instances of quorate's schema registry, on a cluster of its brokers."""
 
 from __future__ import annotations
 
@@ -19,8 +19,11 @@ INSTANCES: Final = 2
 
 
 class SchemaRegistry(Quorate):
-    """The first two nodes have an instance beside their broker, which is killed and paused with it.
-    Each instance uses all brokers."""
+    """A quorate cluster whose first two nodes also run a schema registry instance.
+
+    An instance is killed and paused together with its node's broker. Each instance uses all
+    brokers.
+    """
 
     kinds: ClassVar[frozenset[str]] = frozenset(["schemas"])
 

@@ -1,4 +1,4 @@
-"""quorate's metadata store, started by `quorate meta serve`."""
+"""The adapters for quorate's key-value store, whose members run `quorate meta serve`."""
 
 from __future__ import annotations
 
@@ -85,7 +85,7 @@ class StoreSystem(QuorateNodes):
 
 
 class StoreAsEtcd(StoreSystem):
-    """The same store, used over etcd's API."""
+    """quorate's key-value store, which the clients use over etcd's API."""
 
     @cached_property
     def apis(self) -> dict[int, int]:

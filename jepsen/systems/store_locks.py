@@ -1,4 +1,4 @@
-"""The locks of quorate's store, through each of its APIs."""
+"""The adapter that tests the locks of quorate's key-value store, through each of its APIs."""
 
 from __future__ import annotations
 
@@ -18,7 +18,8 @@ TIMEOUT_S: Final = 15.0
 
 
 class StoreLocks(StoreSystem):
-    """The holders are clients of the members, or run in their processes."""
+    """The key-value store with lock holders that are its remote clients, or are embedded in its
+    members."""
 
     kinds: ClassVar[frozenset[str]] = frozenset(["lock"])
     no_disk_faults = "the system `store` has them"
@@ -27,7 +28,7 @@ class StoreLocks(StoreSystem):
 
     @cached_property
     def holders(self) -> dict[int, int]:
-        """The port on which each node takes the operations of its holders."""
+        """The port on which each node accepts operations for its embedded lock holders."""
         return self._ports()
 
     def start(self) -> None:

@@ -1,4 +1,5 @@
-"""A program written for PySyncObj, on PySyncObj itself or on `metadata.syncobj`."""
+"""The adapters for a program written for PySyncObj, on PySyncObj itself or on
+`metadata.syncobj`."""
 
 from __future__ import annotations
 
@@ -14,7 +15,7 @@ TIMEOUT_S: Final = 5.0
 
 
 class SyncObjSystem(Processes):
-    """The program on `metadata.syncobj`."""
+    """Runs the replicated registers of `syncobj_node` on quorate's `metadata.syncobj`."""
 
     kinds: ClassVar[frozenset[str]] = frozenset(["register"])
     engine = "metadata.syncobj"
@@ -43,13 +44,13 @@ class SyncObjSystem(Processes):
 
 
 class PySyncObj(SyncObjSystem):
-    """The program on PySyncObj."""
+    """Runs the replicated registers of `syncobj_node` on the original PySyncObj."""
 
     engine = "pysyncobj"
 
 
 class Registers:
-    """A client of `jepsen.systems.syncobj_node`."""
+    """A `Client` for the workload `register`, which speaks the line protocol of `syncobj_node`."""
 
     def __init__(self, host: str, port: int) -> None:
         self._address = (host, port)
@@ -84,4 +85,4 @@ class Registers:
         return result
 
     def close(self) -> None:
-        """Nothing to close: each call has its own connection."""
+        """Do nothing, since each operation opens and closes its own connection."""

@@ -23,7 +23,8 @@ CALL_S: Final = 3.0
 
 
 def registers(engine: str, bind: str, address: str, peers: list[str]) -> Any:
-    """The replicated program. Reads are replicated too, as a member's own state may be outdated."""
+    """Create the replicated registers. Reads are replicated too, as a member's own state may be
+    stale."""
     syncobj = import_module(engine)
 
     class Registers(syncobj.SyncObj):  # type: ignore[misc, name-defined]

@@ -18,28 +18,30 @@ NODES: Final = 3
 
 
 class System(Protocol):
-    """A system whose nodes have numbers. Methods block; only `client` is called by several threads.
+    """The adapter through which the suite starts a system of numbered nodes, and injects faults.
 
-    A call of `leader` or `current_leaders` may overlap with the steps and the end of a fault.
+    Methods block. Only `client` is called by several threads, but a call of `leader` or
+    `current_leaders` may overlap with the steps and the end of a fault. Faults may overlap, so each
+    method may be called for a node that is already down or paused. `heal` ends both states.
 
-    Faults may overlap, so each method may be called for a node that is already down or paused.
-    `heal` ends both states.
+    An adapter may omit `node_count` and `promised_model`, and the methods that show the effects of
+    faults: `process_state`, `current_leaders` and `current_replicas`. It may also have:
 
-    A system may lack `node_count` and `promised_model`, and the methods that show the effects of
-    faults: `process_state`, `current_leaders` and `current_replicas`. `jepsen.options` has options.
-
-    It may also have the class method `refuses(fault)`, which returns why a fault must not be
-    injected, or ""; `own_fault(nodes, begins=...)`, which begins and ends the fault `command`; and
-    `left_behind`, sentences on what `stop` could not remove. `failover_s` is that of `Processes`.
+    - options for the command line (`jepsen.options`);
+    - the class method `refuses(fault)`, which returns why a fault must not be injected, or "";
+    - `own_fault(nodes, begins=...)`, which begins and ends the fault `command`;
+    - `left_behind`, sentences on what `stop` could not remove;
+    - `failover_s`, as described in `Processes`.
     """
 
     kinds: ClassVar[frozenset[str]]
-    """The supported kinds of clients."""
+    """The kinds of clients that `client` can create. Each workload needs one kind."""
     nodes: Sequence[int]
     separate_clients: ClassVar[frozenset[str]]
-    """Kinds of clients that are processes of their own."""
+    """Clients of these kinds run in processes of their own, so that faults can kill or pause
+    them."""
     client_processes: list[SubprocessClient]
-    """These processes. Some may have ended."""
+    """The clients that were started in processes of their own. Some may have exited."""
     links: Links
     clocks: Clocks
     disks: Disks
@@ -55,16 +57,18 @@ class System(Protocol):
 
     @classmethod
     def node_count(cls, asked: int | None) -> int:
-        """The number of nodes, given `--nodes`. Raises Unsuitable."""
+        """Return how many nodes to run, given `--nodes` or None. Raise Unsuitable if that is
+        impossible."""
 
     @classmethod
     def promised_model(cls, kind: str) -> str | None:
-        """The default of `--consistency-model` for a kind of client; None is the workload's."""
+        """Return the default of `--consistency-model` for a kind of client, or None for the
+        workload's own."""
 
     def prepare_frames(self) -> str:
-        """Let the links distinguish the requests of clients. Call it before `start`.
+        """Make the links split clients' traffic into requests, so that they can be reordered.
 
-        Returns the reason if that is impossible.
+        Call this before `start`. Return the reason if it is impossible, and else "".
         """
 
     def start(self) -> None:
@@ -77,25 +81,28 @@ class System(Protocol):
         """Create a client of one of the `kinds`, which prefers this node."""
 
     def leader(self) -> int | None:
-        """The current leader, if known."""
+        """Return the node that currently leads, or None if that is unknown."""
 
     def current_leaders(self) -> Mapping[Hashable, int | None]:
-        """The leader of each partition. Raises Failed and Unknown."""
+        """Return the leader of each partition. Raise Failed or Unknown if the system cannot be
+        asked."""
 
     def current_replicas(self) -> Mapping[Hashable, Collection[int]]:
-        """The nodes of each partition. Raises Failed and Unknown."""
+        """Return the nodes that hold each partition. Raise Failed or Unknown if the system cannot
+        be asked."""
 
     def process_state(self, node: int) -> State | None:
-        """What the operating system says of the node's processes; None if it cannot be asked."""
+        """Return whether the node's processes are running, paused or down; None if that is
+        unknown."""
 
     def ended(self) -> list[tuple[int, str]]:
-        """The nodes that stopped by themselves and are still down, with their exit reasons."""
+        """List the nodes that stopped by themselves and are still down, with their exit reasons."""
 
     def kill(self, node: int) -> None:
-        """Kill the node like `kill -9`, and return when it has ended."""
+        """Kill the node like `kill -9`, and return when it has exited."""
 
     def terminate(self, node: int) -> None:
-        """Shut the node down, and return when it has ended."""
+        """Shut the node down gracefully, and return when it has exited."""
 
     def pause(self, node: int) -> None:
         """Pause the node, like `kill -STOP`."""
@@ -125,4 +132,4 @@ class System(Protocol):
         """Start the killed nodes, and resume the paused ones."""
 
     def dump(self) -> None:
-        """Make the nodes of a stuck system write debug information. They may end after that."""
+        """Make the nodes of a stuck system write debug information. They may exit as a result."""

@@ -1,12 +1,16 @@
-"""Workloads: the operations of the clients, and the checkers for their histories.
+"""Workloads generate the operations of the clients, and check the resulting histories.
 
-`workload` has the interface, `bases` what several share, `results` what clients have to return, and
-`judging` the checks of all; `odd_values` explains a history that they cannot read.
+`workload` has the interface, and `bases` the base classes. `results` defines what clients have to
+return, using `shapes`. `judging` adds the checks that apply to every workload, and `odd_values`
+explains a history that a checker cannot read.
 
-`queue`, `copy`, `offsets`, `share`, `table` and `admin` are for logs
-like Kafka's, `delay` is for delay topics, `total_queue` is for queues without offsets, `schemas`
-is for a schema registry, the others are for databases. Workloads are pure: the operations depend on
-the seed, and `jepsen.live` or a simulation executes them.
+- For logs like Kafka's: `queue`, `copy`, `offsets`, `share`, `table` and `admin`.
+- For delay topics: `delay`. For queues without offsets: `total_queue`. For a schema registry:
+  `schemas`.
+- For databases: `register`, `registers`, `append`, `bank`, `set`, `counters`, `lock` and `watch`.
+
+Workloads are pure: the operations depend on the seed, and `jepsen.live` or a simulation executes
+them.
 """
 
 from __future__ import annotations
@@ -60,4 +64,4 @@ WORKLOADS: Final[dict[str, Callable[[], Workload]]] = PluginTable(
         "total-queue": TotalQueue,
     }
 )
-"""Classes by name. Each run creates a new workload."""
+"""The workload classes by name. Each run creates a new instance."""

@@ -18,15 +18,20 @@ from jepsen.histories.operation import Op
 from jepsen.workloads.workload import Invocation
 
 TOPICS: Final = 3
-"""Topics per process."""
+"""Each client process manages this many topics of its own."""
 PARTITIONS_MAX: Final = 6
 RETENTIONS_MS: Final = (10**8, 2 * 10**8, 3 * 10**8)
 LOOKS_MAX: Final = 200
-"""The maximum number of last looks. A broker that is still wrong after them will stay wrong."""
+"""At the end, a process lists the topics at most this often. A broker that is still wrong then will
+stay wrong."""
 
 
 class Admin:
-    """See `Workload`. A topic's state is its number of partitions and retention.ms, or None."""
+    """A workload that creates, grows, configures and deletes topics.
+
+    A topic's state is its number of partitions and its `retention.ms`, or None if it does not
+    exist.
+    """
 
     client: ClassVar[str] = "admin"
     checks: ClassVar[str] = "every broker knows the acknowledged state of each topic"

@@ -12,11 +12,12 @@ from jepsen.histories.operation import Op
 from jepsen.workloads.bases import KeyTransactions
 
 APPENDS: Final = 50
-"""Appends to a key before a new one replaces it, because reads return the whole list."""
+"""After this many appends, a key is replaced by a new one, because reads return the whole list."""
 
 
 class AppendWorkload(KeyTransactions):
-    """See `Workload`. The values appended to a key are 1, 2, 3..."""
+    """A workload of transactions that append to lists and read them. Each key gets 1, 2, 3 and so
+    on."""
 
     client: ClassVar[str] = "append"
     checks: ClassVar[str] = "transactions are isolated, and no append is lost"

@@ -18,7 +18,7 @@ BALANCE: Final = 10
 
 
 class BankWorkload:
-    """See `Workload`."""
+    """A workload that transfers money between accounts, and checks that the total never changes."""
 
     client: ClassVar[str] = "bank"
     checks: ClassVar[str] = "every read has the same total, and no negative balance"
@@ -36,7 +36,7 @@ class BankWorkload:
         return "transfer", {"from": source, "to": target, "amount": random.randint(1, 5)}
 
     def last(self, process: int) -> Invocation | None:
-        """No last reads: every read has all the information."""
+        """Return None: no final read is needed, since every read shows all balances."""
 
     def ended(self, op: Op) -> None:
         if op.type == OK and op.f == "open":

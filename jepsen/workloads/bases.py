@@ -1,4 +1,4 @@
-"""What several workloads have in common."""
+"""Base classes that several workloads share."""
 
 from __future__ import annotations
 
@@ -11,14 +11,15 @@ from jepsen.histories.operation import OK, Op
 from jepsen.workloads.workload import Invocation
 
 KEYS: Final = 4
-"""Keys in use at the same time."""
+"""Transactions choose among this many keys at any time."""
 PARTS_MAX: Final = 4
 READ: Final = 50
-"""Keys per transaction in the last reads."""
+"""Each transaction of the final reads covers this many keys."""
 
 
 class OneLastRead:
-    """Each process ends with one `read`, which returns everything."""
+    """The base of workloads in which each process finishes with one `read` that returns
+    everything."""
 
     reads_last: ClassVar[bool] = True
 
@@ -35,12 +36,13 @@ class OneLastRead:
 
 
 class KeyTransactions:
-    """Transactions that read and write a few keys. The last ones read all keys."""
+    """The base of workloads whose transactions read and write a few keys. The final ones read all
+    keys."""
 
     write: ClassVar[str]
-    """The name of a write in a transaction."""
+    """The name of a write within a transaction, such as `append` or `w`."""
     writes: ClassVar[int]
-    """Writes of a key before a new one replaces it."""
+    """After this many writes, a key is replaced by a new one."""
     consistency_model = STRICT
 
     def __init__(self) -> None:

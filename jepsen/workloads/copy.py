@@ -17,11 +17,14 @@ from jepsen.workloads.queue import IDLE_POLLS_MAX, MOVED, QueueWorkload
 from jepsen.workloads.workload import Invocation
 
 SOURCES: Final = (0, 1)
-"""The keys of the source topic. Copies go to the keys of the next topic."""
+"""These keys are the partitions of the source topic. Copies go to the keys of the next topic."""
 
 
 class CopyWorkload(QueueWorkload):
-    """See `Workload`. Processes both send and copy. They commit after copying."""
+    """A workload whose processes produce to one topic, and copy it to another as a consumer group.
+
+    They commit their offsets after copying, so a record may be copied twice.
+    """
 
     client = "group"
     checks = "records are copied in order, and twice only if they were polled twice"
@@ -39,9 +42,9 @@ class CopyWorkload(QueueWorkload):
         self._copied: defaultdict[int, int] = defaultdict(int)
         """The next offset to copy, by key."""
         self._expected: set[tuple[int, int]] = set()
-        """Keys and values of the copies that must come."""
+        """The key and value of each copy that must appear in the target topic."""
         self._copies: set[tuple[int, int]] = set()
-        """Those that were acknowledged or polled."""
+        """The key and value of each copy whose send was acknowledged, or that was polled."""
 
     def next(self, process: int, random: Random) -> Invocation:
         if process not in self._members:
@@ -83,7 +86,8 @@ class CopyWorkload(QueueWorkload):
         self._copies.update(each for each in found if each[0] not in SOURCES)
 
     def _awaits_more(self) -> bool:
-        """Copies by operations with an unknown outcome."""
+        """Return whether a copy is still missing. An operation with an unknown outcome may have
+        made it."""
         return not self._expected <= self._copies
 
     def judge(self, history: Iterable[Op]) -> Verdict:
@@ -91,7 +95,8 @@ class CopyWorkload(QueueWorkload):
 
 
 class CopyOnce(CopyWorkload):
-    """The same with transactions, which must not create duplicates."""
+    """A workload that copies records between topics in transactions, and so must not duplicate
+    any."""
 
     client = "txn"
     checks = "records are copied in order, exactly once"

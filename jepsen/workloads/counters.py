@@ -17,7 +17,8 @@ ADDED_MAX: Final = 5
 
 
 class CounterWorkload(OneLastRead):
-    """See `Workload`."""
+    """A workload that adds to one counter and reads it, and checks that each read is a possible
+    sum."""
 
     client: ClassVar[str] = "counter"
     checks: ClassVar[str] = "each read is within the bounds of the additions"
@@ -31,7 +32,7 @@ class CounterWorkload(OneLastRead):
 
 
 class UniqueIds:
-    """See `Workload`."""
+    """A workload that generates ids, and checks that none is given out twice."""
 
     client: ClassVar[str] = "unique-ids"
     checks: ClassVar[str] = "no id is generated twice"
@@ -41,10 +42,10 @@ class UniqueIds:
         return "generate", None
 
     def last(self, process: int) -> Invocation | None:
-        """There is nothing to read."""
+        """Return None, since this workload has no final reads."""
 
     def ended(self, op: Op) -> None:
-        """The operations do not depend on outcomes."""
+        """Do nothing, since the next operations do not depend on outcomes."""
 
     def judge(self, history: Iterable[Op]) -> Verdict:
         return unique_ids.judge(history)

@@ -15,24 +15,31 @@ from jepsen.histories.operation import FAIL, INFO, OK, Op
 from jepsen.workloads.workload import Invocation
 
 KEYS: Final = tuple(range(delays.PARTITIONS))
-"""The first has no transactions, so that more is known of its order. Only the last has records for
-the next hour, which hold up its retention."""
+"""The keys are the partitions of the delay topic.
+
+The first gets no transactions, so that more is known of its order. Only the last gets records that
+are due in an hour, which hold up its retention.
+"""
 DELAY_MS_MAX: Final = 1500
 HOUR_MS: Final = 3_600_000
 BURST_MAX: Final = 4
-"""Records that are written as one batch, at most."""
+"""A write has at most this many records, which form one batch."""
 WRITE, CANCEL, TRIM = 0.45, 0.53, 0.58
-"""The probabilities of these operations, cumulated. The others are reads."""
+"""These are the cumulative probabilities of a write, a cancel and a trim. All other operations are
+reads."""
 NEAR_MS: Final = 2 * DELAY_MS_MAX
-"""In the end, records that are due later are cancelled, which shows that they still wait."""
+"""At the end of a run, records that are due more than this far ahead are cancelled, which proves
+that they were still waiting."""
 CANCELS_MAX: Final = 100
 
 
 class DelayWorkload:
-    """See `Workload`, and `jepsen.checkers.delays` for the operations. Values are 1, 2, 3...
+    """A workload that writes delayed records, cancels some, and reads the delay topic's target.
 
-    `trim` deletes what has been read of the target. Retention would do the same to the brokers, but
-    might delete a duplicate that nobody has seen.
+    `jepsen.checkers.delays` describes the operations. The values are 1, 2, 3 and so on.
+
+    `trim` deletes what has been read of the target. Retention would exercise the brokers in the
+    same way, but might delete a duplicate that nobody has seen.
     """
 
     client: ClassVar[str] = "delay"
@@ -42,7 +49,7 @@ class DelayWorkload:
     def __init__(self) -> None:
         self._written = 0
         self._awaited: dict[int, dict[int, tuple[int, int]]] = {key: {} for key in KEYS}
-        """The offset and the time of each record that has to arrive, by key and value."""
+        """The offset and the due time of each record that still has to arrive, by key and value."""
         self._arrived: set[int] = set()
         self._asked: set[tuple[int, int]] = set()
         """The keys and offsets of the cancels that have not failed."""
@@ -82,7 +89,8 @@ class DelayWorkload:
         return "cancel", [key, sorted(offsets)]
 
     def last(self, process: int) -> Invocation | None:
-        """Read until all has arrived, and until that which must not arrive has had its time."""
+        """Read until every awaited record has arrived, and those that must not arrive are well past
+        due."""
         self._is_ending = True
         for key in KEYS:
             if offsets := self._uncancelled(key, self._ending_ms + NEAR_MS):

@@ -1,4 +1,4 @@
-"""The verdict of a whole history: the same for live runs, simulated ones and files."""
+"""Computes the verdict on a whole history, in the same way for live runs, simulations and files."""
 
 from __future__ import annotations
 
@@ -33,13 +33,14 @@ class Judge(Protocol):
 def judge(
     history: Iterable[Op], workload: Judge, model: str | None = None, *, recovers: bool = True
 ) -> Verdict:
-    """Check the workload's guarantees, that results answer their requests, the recovery after the
-    heal, and crashes of nodes. Say what was checked, and how much.
+    """Check a history, and return a verdict that also says what was checked, and how much.
 
-    `model` replaces the workload's `consistency_model`. Not `recovers`: the history may end during
-    a fault, as those of other programs do.
+    The checks cover the workload's guarantees, that results answer their requests, the recovery
+    after the heal, and crashes of nodes. If a built-in checker cannot read some values, the verdict
+    is unknown.
 
-    If a built-in checker cannot read some values, the verdict is unknown.
+    `model` replaces the workload's `consistency_model`. If `recovers` is false, the history may end
+    during a fault, as those of other programs do.
     """
     try:
         return _judge(history, workload, model, recovers=recovers)
@@ -96,7 +97,8 @@ def _judge(history: Iterable[Op], workload: Judge, model: str | None, *, recover
 
 
 class _Shared:
-    """A history whose first loop also serves other readers: decoding it takes time."""
+    """Wraps a history so that its first iteration also feeds other readers, since decoding it is
+    slow."""
 
     def __init__(self, history: Iterable[Op], readers: list[Callable[[list[Op]], None]]) -> None:
         self._history, self._readers = history, readers
@@ -107,7 +109,8 @@ class _Shared:
         return chain.from_iterable(self._parts) if is_first else iter(self._history)
 
     def finish(self) -> None:
-        """Give the others what they have not got yet."""
+        """Feed the readers the rest of the history, in case the first iteration did not reach its
+        end."""
         deque(self._parts, maxlen=0)
 
     def _first_loop(self) -> Iterator[list[Op]]:

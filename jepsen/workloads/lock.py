@@ -15,11 +15,12 @@ from jepsen.workloads.workload import Invocation
 KEPT: Final = 0.85
 """The probability that a holder uses the lock again."""
 LEASE_S_MIN: Final = 0.5
-"""Every system's leases are taken to last at least this long."""
+"""The checker assumes that a lease lasts at least this many seconds on every system."""
 
 
 class LockWorkload:
-    """See `Workload`. The lock has leases, so a paused holder loses it."""
+    """A workload whose processes compete for one lock. It has a lease, so a paused holder loses
+    it."""
 
     client: ClassVar[str] = "lock"
     checks: ClassVar[str] = "tokens rise, and none is used after a higher one"
@@ -34,7 +35,7 @@ class LockWorkload:
         return ("use" if random.random() < KEPT else "release"), None
 
     def last(self, process: int) -> Invocation | None:
-        """No last reads."""
+        """Return None, since this workload has no final reads."""
 
     def ended(self, op: Op) -> None:
         if op.type == OK and op.f == "acquire":

@@ -1,4 +1,5 @@
-"""Explains why a checker cannot read a history: values are odd, or it is another workload's."""
+"""Explains why a checker cannot read a history: a value is malformed, or the workload is
+another."""
 
 from __future__ import annotations
 
@@ -17,15 +18,20 @@ ERRORS: Final = (
     RecursionError,
     ValueError,
 )
-"""What Python raises when a value is not what a checker expects."""
+"""A checker may raise these exceptions when a value in a history does not have the expected
+shape."""
 UNREADABLE: Final = "the checker cannot read the history"
 
 
 def explanation(
     history: Iterable[Op], results: Mapping[str, ResultShape], error: Exception
 ) -> str | None:
-    """A sentence on the first odd value. None if most operations are not those of the workload, or
-    if no value is odd and the checker has said itself what is wrong, with a ValueError."""
+    """Return a sentence about the first malformed value in a history on which a checker raised
+    `error`.
+
+    Return None if most operations belong to another workload, or if no value is malformed and
+    `error` is a ValueError, in which the checker has itself said what is wrong.
+    """
     fitting, odd = 0, None
     for op in history:
         result = results.get(str(op.f))
@@ -51,7 +57,8 @@ def _has_shape(result: ResultShape, op: Op) -> bool:
 
 
 def _numbered(value: Any) -> Any:
-    """JSON has made texts of the keys that were numbers."""
+    """Replace the map keys that JSON has turned from numbers into strings by 0, to test the
+    shape."""
     if isinstance(value, list):
         return [_numbered(each) for each in value]
     if isinstance(value, dict):

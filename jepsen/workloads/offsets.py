@@ -18,11 +18,12 @@ from jepsen.workloads.queue import KEYS
 from jepsen.workloads.workload import Invocation
 
 LEFT: Final = 0.004
-"""The probability that a member leaves. Others disappear together with their process."""
+"""The probability that a member's next operation is to leave the group. Members also vanish when
+their client is replaced."""
 
 
 class OffsetsWorkload:
-    """See `Workload`. The offsets of a key are 1, 2, 3..."""
+    """A workload whose group members commit and fetch offsets. Each key gets 1, 2, 3 and so on."""
 
     client: ClassVar[str] = "offsets"
     checks: ClassVar[str] = "commits are not lost, and only members of the group commit"
@@ -32,7 +33,8 @@ class OffsetsWorkload:
     def __init__(self) -> None:
         self._committed = Counter[int]()
         self._held: dict[int | str, list[int]] = {}
-        """Assigned keys by process. After a failed commit, a process has to join again."""
+        """The keys that the group has assigned to each process. After a failed commit, it has to
+        join again."""
         self._read: set[int | str] = set()
         """Processes that have completed their last reads."""
 

@@ -1,6 +1,7 @@
-"""Sends to and polls from logs like Kafka's. At the end, all processes read all logs.
+"""Workloads that send to and poll from logs like Kafka's. At the end, all processes read all logs.
 
-Processes choose the logs to read. With `Subscribe`, some are members of a group that assigns them.
+Processes choose the logs to read. With `Subscribe`, some are members of a consumer group that
+assigns the logs.
 """
 
 from __future__ import annotations
@@ -23,17 +24,20 @@ KEYS: Final = tuple(range(6))
 ASSIGNED_ANEW: Final = 0.03
 """The probability that a process changes its assignment."""
 MOVED: Final = 0.004
-"""The same with a group, where a rebalance takes longer."""
+"""The probability that a process changes its assignment in a consumer group. It is lower, because
+rebalances take time."""
 BURST_MAX: Final = 4
-"""Records per send, to one or two keys."""
+"""A send has at most this many records, for one or two keys."""
 PARTS_MAX: Final = 4
-"""Additional operations of a transaction."""
+"""A transaction gets fewer than this many sends and polls in addition to its first operation."""
 IDLE_POLLS_MAX: Final = queue.IDLE_POLLS_MAX
-"""The maximum number of empty polls. Records that have not arrived after them are lost."""
+"""The final reads give up after this many empty polls in a row. Records that have not arrived by
+then are lost."""
 
 
 class QueueWorkload:
-    """See `Workload`. Keys are partitions. The values of a key are 1, 2, 3..."""
+    """A workload that produces to partitions (its keys) and polls them. Each gets 1, 2, 3 and so
+    on."""
 
     client: ClassVar[str] = "queue"
     checks: ClassVar[str] = "records are not lost, duplicated or reordered"
@@ -41,7 +45,7 @@ class QueueWorkload:
     ways: ClassVar[Sequence[str]] = ("assign",)
     """The operations that change an assignment."""
     moved: ClassVar[float] = ASSIGNED_ANEW
-    """The probability of such an operation."""
+    """The probability that a process's next operation changes its assignment."""
 
     @property
     def expects(self) -> Expects:
@@ -52,13 +56,13 @@ class QueueWorkload:
         self._ends: defaultdict[int, int] = defaultdict(int)
         """The highest known end offset of each key."""
         self._starts = dict.fromkeys(self.keys, 0)
-        """The start offset of each key, after deletions."""
+        """The log start offset of each key, which a `trim` advances."""
         self._assigned: set[int] = set()
-        """Processes with an assignment."""
+        """The processes that have been given an `assign` or a `subscribe`."""
         self._read: dict[int, dict[int, int]] = {}
         """The offset that each process has reached in the last reads, by key."""
         self._idle_polls = Counter[int | str]()
-        """The number of consecutive empty polls."""
+        """How many operations in a row have shown each process no record."""
 
     def next(self, process: int, random: Random) -> Invocation:
         if process not in self._assigned or random.random() < self.moved:
@@ -87,7 +91,7 @@ class QueueWorkload:
         return None
 
     def _awaits_more(self) -> bool:
-        """Must there be records whose offsets nobody knows?"""
+        """Return whether the final reads must go on for records whose offsets no client knows."""
         return False
 
     def ended(self, op: Op) -> None:
@@ -107,7 +111,7 @@ class QueueWorkload:
 
 
 class Subscribe(QueueWorkload):
-    """The same with a consumer group, which processes join and leave."""
+    """A workload that produces and polls, while processes join and leave a consumer group."""
 
     client = "group"
     ways = ("assign", "subscribe", "subscribe")
@@ -118,7 +122,8 @@ class Subscribe(QueueWorkload):
         self._members: set[int | str] = set()
 
     def next(self, process: int, random: Random) -> Invocation:
-        """The group keeps a member, because an empty one would leave the verdict unknown."""
+        """Return the next operation. The last member never leaves, or the verdict would be
+        unknown."""
         f, value = super().next(process, random)
         if f == "assign" and self._members - {process}:
             self._members.discard(process)
@@ -156,7 +161,7 @@ class Subscribe(QueueWorkload):
 
 
 class TransactionsWorkload(QueueWorkload):
-    """The same with transactions of several sends and polls."""
+    """A workload whose operations are Kafka transactions of several sends and polls."""
 
     client = "txn"
     checks = "records are not lost, duplicated or reordered; transactions are atomic, without G1"
@@ -164,9 +169,9 @@ class TransactionsWorkload(QueueWorkload):
     def __init__(self) -> None:
         super().__init__()
         self._polled: set[tuple[int, int]] = set()
-        """Keys and values."""
+        """The key and value of every record that has been polled."""
         self._doubtful: list[set[tuple[int, int]]] = []
-        """Those of each transaction with an unknown outcome."""
+        """For each transaction with an unknown outcome, the keys and values that it sent."""
 
     def ended(self, op: Op) -> None:
         super().ended(op)
@@ -177,7 +182,8 @@ class TransactionsWorkload(QueueWorkload):
                 self._polled.update((key, value) for _, value in records)
 
     def _awaits_more(self) -> bool:
-        """The rest of a transaction of which a record was polled, unless that may be deleted."""
+        """Return whether only part of a transaction has been polled, and the rest cannot have been
+        trimmed."""
         is_torn = any(0 < len(sent & self._polled) < len(sent) for sent in self._doubtful)
         return is_torn and not any(self._starts.values())
 

@@ -13,17 +13,19 @@ from jepsen.histories.operation import FAIL, Op
 from jepsen.workloads.workload import Invocation
 
 KEYS: Final = 3
-"""Keys in use at the same time."""
+"""Operations choose among this many keys at any time."""
 CALLS: Final = 100
-"""Operations on a key before a new one replaces it, because long histories are slow to check."""
+"""After about this many operations, a key is replaced, because long histories are slow to check."""
 VALUES: Final = 5
 TURNS: Final = 0.05
-"""The probability that a process starts or stops to only read. A process that waits for a write
-would not notice stale reads from a deposed leader."""
+"""The probability that a process switches into or out of a mode in which it only reads.
+
+A process that is waiting for a write would not notice stale reads from a deposed leader.
+"""
 
 
 class RegisterWorkload:
-    """See `Workload`."""
+    """A workload that reads, writes and compare-and-sets registers, and checks linearizability."""
 
     client: ClassVar[str] = "register"
     checks: ClassVar[str] = "each key is linearizable"
@@ -47,10 +49,11 @@ class RegisterWorkload:
         return f, [key, [random.randrange(VALUES), random.randrange(VALUES)]]
 
     def last(self, process: int) -> Invocation | None:
-        """No last reads: every read has all the information."""
+        """Return None: no final read is needed, since every read shows a register's whole state."""
 
     def ended(self, op: Op) -> None:
-        """Failed operations do not count, so keys stay in use while the system is down."""
+        """Count the operation unless it failed, so that keys stay in use while the system is
+        down."""
         self._calls += op.type != FAIL
 
     def judge(self, history: Iterable[Op]) -> Verdict:

@@ -15,9 +15,10 @@ from jepsen.workloads.bases import KeyTransactions
 from jepsen.workloads.workload import Invocation
 
 WRITES: Final = 16
-"""Writes of a key before a new one replaces it: only the first value has a certain place."""
+"""After this many writes, a key is replaced, because only its initial value has a certain place in
+the order of versions."""
 GROUP: Final = 3
-"""Keys that `long-fork` reads together."""
+"""Each read of the workload `long-fork` covers a group of this many keys."""
 
 
 def _saw_a_write(op: Op) -> bool:
@@ -25,7 +26,7 @@ def _saw_a_write(op: Op) -> bool:
 
 
 class RwRegister(KeyTransactions):
-    """See `Workload`. The values written to a key are 1, 2, 3..."""
+    """A workload of transactions that write and read registers. Each key gets 1, 2, 3 and so on."""
 
     client: ClassVar[str] = "rw-register"
     checks: ClassVar[str] = "transactions are isolated, as far as the order of writes is known"
@@ -38,7 +39,10 @@ class RwRegister(KeyTransactions):
 
 
 class LongFork:
-    """See `Workload`. Each key is written once, while others read its group in any order."""
+    """A workload that looks for two reads that saw two writes in opposite orders.
+
+    Each key is written once, while other transactions read its group of keys in any order.
+    """
 
     client: ClassVar[str] = "rw-register"
     checks: ClassVar[str] = "reads agree on the order of writes"
@@ -49,7 +53,7 @@ class LongFork:
 
     def __init__(self) -> None:
         self._key = -1
-        """The last one that was written."""
+        """The key of the latest write. Each write uses the next one."""
 
     def next(self, process: int, random: Random) -> Invocation:
         if random.random() < 0.4:
@@ -61,10 +65,11 @@ class LongFork:
         ]
 
     def last(self, process: int) -> Invocation | None:
-        """No last reads: only reads during the writes can disagree."""
+        """Return None: there are no final reads, since only reads during the writes can
+        disagree."""
 
     def ended(self, op: Op) -> None:
-        """The operations do not depend on outcomes."""
+        """Do nothing, since the next operations do not depend on outcomes."""
 
     def judge(self, history: Iterable[Op]) -> Verdict:
         return long_fork.judge(history, model=self.consistency_model)

@@ -33,13 +33,14 @@ from jepsen.workloads.shapes import (
 
 
 class ResultShape(NamedTuple):
-    """What one operation returns, with an example."""
+    """Describes a valid result of one operation, with an example of a request and its result."""
 
     request: Any
     example: Any
     has_shape: Shape = anything
     answers: Answers | None = None
-    """None if the workload's own checker compares result and request, or if any result will do."""
+    """Tests whether a result answers its request. It is None if the workload's own checker compares
+    them, or if any result will do."""
     remark: str = ""
 
 
@@ -48,7 +49,8 @@ def _equal(request: Any, result: Any) -> bool:
 
 
 def _as_lists(value: Any) -> Any:
-    """A history that has not been through a file may have tuples."""
+    """Convert tuples to lists, recursively. A history that has not been through a file may have
+    tuples."""
     return list(map(_as_lists, value)) if isinstance(value, list | tuple) else value
 
 
@@ -57,7 +59,8 @@ def _same_key(request: Any, result: Any) -> bool:
 
 
 def _same_parts(request: Any, result: Any) -> bool:
-    """A transaction has its parts in order, with their keys, and writes with their values."""
+    """Return whether a transaction's result repeats its parts in order, with keys and written
+    values."""
     if len(request) != len(result):
         return False
     for (f, key, value), done in zip(request, result, strict=True):
@@ -67,7 +70,10 @@ def _same_parts(request: Any, result: Any) -> bool:
 
 
 def _same_records(request: Any, result: Any) -> bool:
-    """The same records were sent, and no poll is missing. A rebalance splits a poll in two."""
+    """Return whether the result has the requested sends, and at least the requested polls.
+
+    It may have more polls, because a rebalance splits a poll in two.
+    """
     (asked, polls), (sent, polled) = _sends_and_polls(request), _sends_and_polls(result)
     return asked == sent and polls <= polled
 
@@ -318,17 +324,21 @@ RESULTS: Final[Mapping[str, Mapping[str, ResultShape]]] = {
         ),
     },
 }
-"""By the kind of client, and the name of an operation."""
+"""The valid results, by the kind of client and then by the name of the operation."""
 
 
 def results_of(workload: object) -> Mapping[str, ResultShape]:
-    """The operations of a built-in workload. One of a user's may give them other values."""
+    """Return the valid results of a built-in workload's operations.
+
+    A user's workload gets none, since it may give the same operations other values.
+    """
     is_ours = type(workload).__module__.startswith(f"{__package__}.")
     return RESULTS.get(getattr(workload, "client", ""), {}) if is_ours else {}
 
 
 def table() -> str:
-    """The results as Markdown. An operation that an earlier kind has is not repeated."""
+    """Render the valid results as a Markdown table. `group` and `txn` omit the operations they
+    inherit."""
     lines = ["| `client` | Operation | Its value | Its result | |", "|---|---|---|---|---|"]
     listed: list[tuple[str, ResultShape]] = []
     for kind, results in RESULTS.items():

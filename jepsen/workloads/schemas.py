@@ -19,15 +19,16 @@ from jepsen.histories.operation import OK, Op
 from jepsen.workloads.workload import Invocation
 
 SUBJECTS: Final = 3
-"""In use at the same time."""
+"""Registrations choose among this many subjects at any time."""
 SCHEMAS: Final = 20
-"""After so many new ones, other subjects are used."""
+"""After this many new schemas, the workload moves on to new subjects."""
 REPEATED: Final = 3
-"""A registration may repeat one of so many recent schemas."""
+"""A registration may repeat one of this many most recent schemas."""
 
 
 class SchemasWorkload:
-    """See `Workload`. A schema is a number, and all are compatible."""
+    """A workload that registers, reads and deletes schemas. Each is a number, and all are
+    compatible."""
 
     client: ClassVar[str] = "schemas"
     checks: ClassVar[str] = "an id has one schema, and every instance has what was acknowledged"

@@ -15,7 +15,7 @@ from jepsen.workloads.workload import Invocation
 
 
 class SetWorkload(OneLastRead):
-    """See `Workload`. Elements are 1, 2, 3..."""
+    """A workload that adds the elements 1, 2, 3 and so on to a set, and reads the whole set."""
 
     client: ClassVar[str] = "set"
     checks: ClassVar[str] = "no element is lost, and reads are linearizable"

@@ -1,4 +1,4 @@
-"""Small tests of the shape of a value, from which `results` builds those of the operations."""
+"""Predicates on the shape of a value, which `results` combines to validate what clients return."""
 
 from __future__ import annotations
 
@@ -9,47 +9,47 @@ Shape = Callable[[Any], bool]
 
 
 def whole(value: Any) -> bool:
-    """A whole number."""
+    """Return whether the value is an integer, and not a boolean."""
     return isinstance(value, int) and not isinstance(value, bool)
 
 
 def number(value: Any) -> bool:
-    """A whole number, or one with a fraction."""
+    """Return whether the value is an integer or a float, and not a boolean."""
     return whole(value) or isinstance(value, float)
 
 
 def text(value: Any) -> bool:
-    """A string."""
+    """Return whether the value is a string."""
     return isinstance(value, str)
 
 
 def plain(value: Any) -> bool:
-    """A number or a string."""
+    """Return whether the value is a number or a string."""
     return isinstance(value, int | float | str)
 
 
 def anything(value: Any) -> bool:
-    """Any value: no checker looks at it."""
+    """Accept any value. This is the shape of values that no checker looks at."""
     return True
 
 
 def word(expected: str) -> Shape:
-    """Just this string."""
+    """Return a predicate that accepts only this string."""
     return lambda value: isinstance(value, str) and value == expected
 
 
 def optional(shape: Shape) -> Shape:
-    """This shape, or None."""
+    """Return a predicate that accepts None, and whatever `shape` accepts."""
     return lambda value: value is None or shape(value)
 
 
 def either(*shapes: Shape) -> Shape:
-    """One of these shapes."""
+    """Return a predicate that accepts a value of any of these shapes."""
     return lambda value: any(shape(value) for shape in shapes)
 
 
 def row(*shapes: Shape) -> Shape:
-    """A list with one item of each shape."""
+    """Return a predicate for a list that has exactly one item of each shape, in this order."""
     return lambda value: (
         isinstance(value, list | tuple)
         and len(value) == len(shapes)
@@ -58,19 +58,21 @@ def row(*shapes: Shape) -> Shape:
 
 
 def many(shape: Shape) -> Shape:
-    """A list of any length."""
+    """Return a predicate for a list of any length whose items all have this shape."""
     return lambda value: isinstance(value, list | tuple) and all(map(shape, value))
 
 
 def mapping(key: Shape, item: Shape) -> Shape:
-    """A dictionary with any keys of one shape."""
+    """Return a predicate for a dictionary whose keys have the shape `key`, and values the shape
+    `item`."""
     return lambda value: (
         isinstance(value, dict) and all(map(key, value)) and all(map(item, value.values()))
     )
 
 
 def fields(**shapes: Shape) -> Shape:
-    """A dictionary with at least these keys."""
+    """Return a predicate for a dictionary that has at least these keys, with values of these
+    shapes."""
     return lambda value: (
         isinstance(value, dict)
         and all(name in value and shape(value[name]) for name, shape in shapes.items())

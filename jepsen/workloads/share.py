@@ -1,4 +1,5 @@
-"""Workers of a share group accept, reject and release records, or keep them until the lock ends."""
+"""Consumers of a share group accept, reject and release records, or keep them until the lock
+expires."""
 
 from __future__ import annotations
 
@@ -21,30 +22,34 @@ SETTINGS: Final = {
     "group.share.record.lock.duration.ms": "1000",
     "errors.deadletterqueue.auto.create.topics.enable": "true",
 }
-"""What brokers need for this workload: short locks, and dead letters."""
+"""The brokers need these settings for this workload: short acquisition locks, and dead letters."""
 BURST_MAX: Final = 4
-"""Records that are sent as one batch, at most."""
+"""A send has at most this many records, which form one batch."""
 POLLED_MAX: Final = 10
 BAD: Final = 20
-"""One of so many records is always released, and one is always rejected."""
+"""Of this many records, one is released on every delivery, and one is always rejected."""
 KEPT, RENEWED, PARTLY = 0.05, 0.15, 0.3
-"""The probabilities of what becomes of polled records, cumulated. Otherwise, all of them are
-acknowledged."""
+"""The cumulative probabilities that polled records are kept without an acknowledgement, have their
+locks renewed, or are acknowledged in part. Otherwise, all of them are acknowledged."""
 LATE: Final = 0.05
-"""The probability that kept records are acknowledged after all. Some locks have ended by then."""
+"""The probability that kept records are acknowledged after all. Some locks have expired by then."""
 READS_PER_POLL: Final = 10
-"""While dead letters are missing, their keys are polled again after so many empty reads: a new
-leader only loads its share partition, and writes the dead letters that it owes, when it is
-polled."""
+"""While dead letters are missing, their partitions are polled again after this many empty reads.
+
+A new leader only loads its share partition, and writes the dead letters that it owes, when it is
+polled.
+"""
 
 _RecordId = tuple[int, int]
-"""Key and offset."""
+"""A record is identified by its key (the partition) and its offset."""
 _Held = tuple[int, dict[int, int]]
-"""A key, and values by offset."""
+"""The records that a process has acquired: their key (the partition), and their values by
+offset."""
 
 
 class ShareWorkload:
-    """See `Workload`. The values of a key are 1, 2, 3..."""
+    """A workload that produces records and consumes them in a share group. Each key gets 1, 2,
+    3..."""
 
     client: ClassVar[str] = "share"
     checks: ClassVar[str] = "every record is accepted once, or has a dead letter"
@@ -60,21 +65,24 @@ class ShareWorkload:
         self._sent = Counter[int]()
         self._members: set[int | str] = set()
         self._held: dict[int | str, _Held] = {}
-        """What each process has to acknowledge."""
+        """The records that each process has acquired, and is about to acknowledge."""
         self._kept: dict[int | str, _Held] = {}
-        """What it may acknowledge much later."""
+        """The records that each process has set aside. It may acknowledge them after their locks
+        expire."""
         self._open: set[_RecordId] = set()
-        """Records whose send was acknowledged, but neither accepted nor dead letters."""
+        """The records whose send was acknowledged, and that are neither accepted nor dead letters
+        yet."""
         self._closed: set[_RecordId] = set()
-        """The others."""
+        """The records that have been accepted, or whose dead letter has been read."""
         self._last: set[_RecordId] = set()
-        """Records that have had their last delivery."""
+        """The records that have reached the delivery count limit."""
         self._failed: set[_RecordId] = set()
-        """Records of which only the dead letter is missing."""
+        """The records that were rejected, or released after their last delivery, and so need a dead
+        letter."""
         self._idle_polls = Counter[tuple[int | str, int]]()
-        """By process and key."""
+        """The number of consecutive empty polls, by process and key."""
         self._idle_reads = Counter[int | str]()
-        """Reads without dead letters, by process."""
+        """The number of consecutive reads that found no dead letter, by process."""
         self._due = defaultdict[int | str, set[int]](set)
         """The keys that each process has to poll before it reads dead letters again."""
 
@@ -179,7 +187,7 @@ class ShareWorkload:
 
 
 def _fate(value: int, random: Random) -> int:
-    """What becomes of a record."""
+    """Choose the type of acknowledgement for a record: accept, release or reject."""
     if value % BAD < 2:
         return REJECT if value % BAD else RELEASE
     return RELEASE if random.random() < 0.1 else ACCEPT

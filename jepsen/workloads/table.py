@@ -14,14 +14,16 @@ from jepsen.workloads.bases import OneLastRead
 from jepsen.workloads.workload import Invocation
 
 KEYS: Final = 200
-"""Some are written all the time, most seldom: compactions find old values and new ones."""
+"""The number of keys. A few are written all the time and most seldom, so compaction meets both old
+and new values."""
 READ: Final = 0.05
 DELETED: Final = 0.2
-"""The probabilities of these operations."""
+"""An operation is a read with the probability READ, and writes a tombstone with the probability
+DELETED."""
 
 
 class TableWorkload(OneLastRead):
-    """See `Workload`. Values are 1, 2, 3..."""
+    """A workload that writes and deletes keys of a compacted topic, and reads the whole topic."""
 
     client: ClassVar[str] = "table"
     checks: ClassVar[str] = "reads have the latest record of each key, at its offset"

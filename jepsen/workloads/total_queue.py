@@ -14,13 +14,14 @@ from jepsen.histories.operation import FAIL, OK, Op
 from jepsen.workloads.workload import Invocation
 
 ENQUEUED: Final = 0.55
-"""The probability of an enqueue. Above a half, messages wait in the queue when a fault comes."""
+"""The probability of an enqueue. It is above a half, so that messages are waiting when a fault
+comes."""
 PATIENCE_NS: Final = 40 * 10**9
 """How long the last reads wait for a missing message: longer than SQS hides one by default."""
 
 
 class TotalQueue:
-    """See `Workload`. The messages are 1, 2, 3..."""
+    """A workload that enqueues the messages 1, 2, 3 and so on, and dequeues them in any order."""
 
     client: ClassVar[str] = "total-queue"
     checks: ClassVar[str] = "no message is lost or invented; duplicates are counted"
@@ -31,7 +32,8 @@ class TotalQueue:
         self._acknowledged: set[int] = set()
         self._dequeued: set[int] = set()
         self._idle: dict[int | str, list[int]] = {}
-        """The times of each process's empty dequeues since any one got a message."""
+        """The times of each process's empty dequeues since any process last enqueued or got a
+        message."""
 
     def next(self, process: int, random: Random) -> Invocation:
         if random.random() >= ENQUEUED:

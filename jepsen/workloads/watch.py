@@ -18,11 +18,13 @@ from jepsen.workloads.workload import Invocation
 
 KEYS: Final = 5
 PLACES: Final = 20
-"""The number of recent revisions to continue from."""
+"""A new client starts its watch at one of this many revisions that watches have recently
+reached."""
 
 
 class WatchWorkload:
-    """See `Workload`. Transactions write their number: 1, 2, 3..."""
+    """A workload that changes keys in transactions and watches them. Transaction N writes the value
+    N."""
 
     client: ClassVar[str] = "watch"
     checks: ClassVar[str] = "watches get every change once, in order, and whole"

@@ -10,7 +10,7 @@ from jepsen.checkers.verdict import Verdict
 from jepsen.histories.operation import Op
 
 Invocation = tuple[str, Any]
-"""`f` and `value` of an operation."""
+"""An invocation consists of an operation's name (`f` in a history) and its value."""
 
 
 class Workload(Protocol):
@@ -25,16 +25,16 @@ class Workload(Protocol):
     """The kind of client that the system must have."""
 
     def next(self, process: int, random: Random) -> Invocation:
-        """The next operation during faults."""
+        """Return the next operation for a process, before the final reads begin."""
 
     def last(self, process: int) -> Invocation | None:
-        """The next of the last reads, which new processes execute after the final heal.
+        """Return a process's next final read, or None when it has read everything.
 
-        Returns None when the process has read everything.
+        New processes execute the final reads, after the last heal.
         """
 
     def ended(self, op: Op) -> None:
-        """Called when an operation completes."""
+        """Take note of a completed operation, whether its outcome is `ok`, `fail` or `info`."""
 
     def judge(self, history: Iterable[Op]) -> Verdict:
         """Check the history of a run, possibly a stored one, without the state of this object."""

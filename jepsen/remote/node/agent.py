@@ -1,4 +1,4 @@
-"""What the controller can call on a machine. Arguments and results are those of JSON."""
+"""The methods that a run can call on a remote machine. Arguments and results are JSON values."""
 
 from __future__ import annotations
 
@@ -21,11 +21,11 @@ from jepsen.remote.node.firewall import Firewall
 
 PART_BYTES: Final = 512 * 1024
 MORE_PATH: Final = ("~/.local/bin", "/usr/local/sbin", "/usr/sbin", "/sbin")
-"""A shell that only runs a command of SSH does not have these."""
+"""These directories are added to the PATH, since a non-interactive SSH shell lacks them."""
 
 
 def packed(data: bytes) -> str:
-    """Bytes in JSON."""
+    """Compress bytes and encode them as base64, so that they can travel in JSON."""
     return b64encode(zlib.compress(data, 1)).decode()
 
 
@@ -34,10 +34,11 @@ def unpacked(text: str) -> bytes:
 
 
 class Agent:
-    """Runs one node. Each call has a thread of its own."""
+    """Manages one node on a remote machine: its process, files and firewall. Each call has a
+    thread."""
 
     def __init__(self, directory: str, ssh: str, probe_port: int, timeout_s: float) -> None:
-        """`ssh`: the value of SSH_CONNECTION."""
+        """`ssh` is the value of the environment variable SSH_CONNECTION."""
         self._directory, self._ssh, self._timeout_s = Path(directory), ssh.split(), timeout_s
         self._log = self._directory / ".output"
         self._log.touch()
@@ -49,10 +50,12 @@ class Agent:
         self._process: LocalProcess | None = None
         self._firewall: Firewall | None = None
         self._changing = threading.Lock()
-        """Held to start the node, and to use the firewall; for ever after `close`."""
+        """This lock is held to start the node or change the firewall. `close` never releases it, so
+        that no late call undoes the cleanup."""
 
     def describe(self) -> dict[str, Any]:
-        """The directory of the run, and this end of the connection."""
+        """Return the run's directory on this machine, and the address and port that SSH connected
+        to."""
         _, _, address, port = self._ssh
         return {"directory": str(self._directory), "address": address, "ssh_port": int(port)}
 
@@ -74,7 +77,7 @@ class Agent:
     source = staticmethod(probes.source)
 
     def owns(self, address: str) -> bool:
-        """False if the address is translated on the way here."""
+        """Return whether this machine has the address itself, and is not reached through NAT."""
         return _can_bind(address, 0)
 
     def prepare_firewall(self, links: Mapping[str, Sequence[str]], ssh: Sequence[int]) -> None:
@@ -101,7 +104,7 @@ class Agent:
     # --- files
 
     def which(self, programs: Sequence[str]) -> str | None:
-        """The path of the first one that is here."""
+        """Return the path of the first of these programs that exists on this machine, or None."""
         paths = (os.path.join(self._directory, each) if "/" in each else each for each in programs)
         return next(filter(None, map(shutil.which, paths)), None)
 
@@ -123,7 +126,8 @@ class Agent:
             return packed(file.read(PART_BYTES))
 
     def sizes(self, patterns: Sequence[str]) -> dict[str, int]:
-        """Of the files that match. Paths in the directory are relative to it."""
+        """Return the size of each file that matches a pattern. Paths in the run's directory are
+        relative."""
         top = f"{self._directory}/"
         found = {
             path for each in patterns for path in glob.glob(os.path.join(glob.escape(top), each))
@@ -148,11 +152,12 @@ class Agent:
             return self._process.pid
 
     def process(self, method: str, *arguments: Any) -> Any:
-        """Call a method of the latest `NodeProcess`."""
+        """Call a method of the `NodeProcess` that was launched last, and return its result."""
         return getattr(self._process, method)(*arguments)
 
     def look(self, position: int) -> tuple[int | None, str]:
-        """The node's exit code, and its output from this position."""
+        """Return the node's exit code (None while it runs), and a packed chunk of output from
+        `position`."""
         code = None if self._process is None else self._process.poll()
         return code, self.read(self._log.name, position)
 

@@ -1,9 +1,9 @@
-"""Drops packets, with a table of nftables that belongs to one agent.
+"""Drops packets on a remote machine, with an nftables table that belongs to one agent.
 
-No other table is read or changed. Packets of SSH always pass, and between the node and the
-controller only the node's ports are affected. Two things end a cut whose agent was killed or hangs:
-a guard deletes the table when its pipe closes, and the kernel forgets addresses that are not
-renewed.
+No other table is read or changed. Packets of SSH always pass, and between the node and the machine
+of the run only the node's ports are affected. Two things end a cut whose agent was killed or hangs:
+a guard process deletes the table when its pipe closes, and the kernel forgets addresses that are
+not renewed.
 """
 
 from __future__ import annotations
@@ -19,7 +19,8 @@ from typing import Final
 
 COMMAND_S: Final = 20.0
 LASTS: Final = 1.5
-"""An address lasts this many timeouts, so a cut outlasts any silence that the run survives."""
+"""A blocked address expires after this many SSH timeouts, so a cut outlasts any silence that the
+run survives."""
 VERDICTS: Final = {"cut": "{} drop", "loss": "numgen random mod 10 < 3 {} drop"}
 FROM_CLIENTS: Final = "from_clients"
 TO_CLIENTS: Final = "to_clients"
@@ -32,13 +33,17 @@ _GUARD: Final = 'trap "" HUP INT TERM; cat >/dev/null; exec "$@"'
 
 
 class Firewall:
-    """Each effect has a rule for each link, such as `cut_from_2`, with a set of addresses and a
-    counter of that name. Not thread-safe. Methods raise OSError."""
+    """One agent's nftables table. It is not thread-safe, and its methods raise OSError.
+
+    Each effect has a rule for each link, such as `cut_from_2`, with a set of addresses and a
+    counter of that name. A rule drops nothing while its set is empty.
+    """
 
     def __init__(
         self, table: str, links: Mapping[str, Sequence[str]], ssh: Iterable[int], timeout_s: float
     ) -> None:
-        """`links` has the addresses at the other end of each. `ssh`: its ports."""
+        """`links` maps each link's name to the addresses at its other end. `ssh` lists SSH's
+        ports."""
         self._table, self._links, self._timeout_s = table, links, timeout_s
         self._nft = _nft()
         self._active: Sequence[str] = ()
@@ -53,7 +58,7 @@ class Firewall:
         self._run(_table(table, links, ssh))
 
     def publish(self, port: int) -> None:
-        """Faults between the node and its clients affect this port."""
+        """Add a port to those that faults between the node and its clients affect."""
         self._run([f"add element inet {self._table} ports {{ {port:d} }}"])
 
     def activate(self, rules: Sequence[str]) -> None:
@@ -67,12 +72,12 @@ class Firewall:
         self._active, self._renewed = rules, time.monotonic()
 
     def renew(self) -> None:
-        """Call this while the controller is heard."""
+        """Keep the active rules from expiring. Call this on each heartbeat from the run."""
         if self._active and time.monotonic() > self._renewed + self._timeout_s / 4:
             self.activate(self._active)
 
     def dropped(self) -> dict[str, int]:
-        """The number of packets by rule."""
+        """Return how many packets each rule has dropped so far."""
         listed = self._run([f"list counters table inet {self._table}"])
         counters = re.findall(r"counter (\w+) \{\s*packets (\d+)", listed)
         return {rule: int(packets) for rule, packets in counters}

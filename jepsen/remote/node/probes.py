@@ -1,4 +1,5 @@
-"""Connections before a run, which show that machines reach each other, and from which address."""
+"""Tests before a run that the machines can connect to each other, and finds their source
+addresses."""
 
 from __future__ import annotations
 
@@ -22,6 +23,7 @@ def _accept(listener: socket.socket) -> None:
 
 
 def source(host: str, port: int, timeout_s: float) -> str:
-    """The address under which that listener sees us. Raises OSError."""
+    """Connect to a probe's listener, and return the address it sees us under. Raise OSError on
+    failure."""
     with socket.create_connection((host, port), timeout_s) as connection:
         return socket.inet_ntoa(socket.inet_aton(connection.recv(64).decode("latin-1")))

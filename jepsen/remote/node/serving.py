@@ -19,7 +19,8 @@ _writing: Final = threading.Lock()
 
 
 def main(settings: dict[str, Any]) -> None:
-    """The agent cleans up when its input ends, or is silent for too long, and at a signal."""
+    """Serve calls until the input ends, stays silent for too long, or a signal arrives. Then clean
+    up."""
     endings = signal.SIGHUP, signal.SIGINT, signal.SIGTERM
     for number in endings:
         signal.signal(number, lambda *_: sys.exit(1))
@@ -50,7 +51,8 @@ def _answer(agent: Agent, request: dict[str, Any]) -> None:
 
 
 def _send(message: dict[str, Any]) -> None:
-    """The line break before it ends whatever the user's shell has printed."""
+    """Write a message as one line of JSON. A leading newline ends whatever the user's shell
+    printed."""
     data = memoryview(f"\n{json.dumps(message)}\n".encode())
     with _writing, suppress(OSError):  # `_lines` notices that the caller is gone
         while data:
