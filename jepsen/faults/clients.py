@@ -11,7 +11,7 @@ from jepsen.hosts.process_tree import is_stopped
 from jepsen.systems.system import System
 
 CLIENT_FAULTS: Final = frozenset(["kill-clients", "pause-clients"])
-NOT_SEPARATE: Final = "only clients with transactions are processes of their own"
+NOT_SEPARATE: Final = "only clients with transactions run in processes of their own"
 
 
 class ClientKill(Fault):

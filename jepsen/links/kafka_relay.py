@@ -185,7 +185,9 @@ class KafkaRelay:
                 self._refused.note(origin, batch, error)
         asked = header.client_id, header.api_key, header.api_version
         context = RequestContext(ANONYMOUS, "", "", *asked, 0, 0, 0, lambda key, error: None)
-        answer = BY_KEY[header.api_key].refuse(context, body, KafkaError(error, "a test wants it"))
+        answer = BY_KEY[header.api_key].refuse(
+            context, body, KafkaError(error, "injected by a test")
+        )
         return b"".join(
             wire.encode_response(header.api_key, header.api_version, header.correlation_id, answer)
         )

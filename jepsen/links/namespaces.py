@@ -63,7 +63,7 @@ def missing() -> str | None:
 
 def lacks() -> dict[Effect, str]:
     """Return the effects that namespaces cannot have on this machine, each with the reason."""
-    always: dict[Effect, str] = {"reorder": "only --links proxies can distinguish requests"}
+    always: dict[Effect, str] = {"reorder": "only --links proxies can reorder requests"}
     if shutil.which("tc") is None:
         return always | {"slow": "not installed: tc (Debian: iproute2)"}
     command = ["unshare", "--net", "tc", "qdisc", "add", "dev", "lo", "root", "netem"]

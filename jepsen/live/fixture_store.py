@@ -64,7 +64,7 @@ class StoreCluster:
         if isinstance(what, str):
             found = self.client.leader(what) or self.client.get(what)
             if found is None or not found.lease:
-                raise ValueError(f"nobody holds {what!r}, and it is no key with a lease")
+                raise ValueError(f"nobody holds {what!r}, and it is not a key with a lease")
             what = found.lease
         self.client.revoke(int(what))
 
@@ -72,7 +72,7 @@ class StoreCluster:
         """Cut a member off from the others, until `heal` or the end of the `with` statement. Its
         clients still reach it."""
         if member not in self.addresses:
-            raise ValueError(f"{member!r} is none of the members {', '.join(self.addresses)}")
+            raise ValueError(f"{member!r} is not one of the members {', '.join(self.addresses)}")
         return self._cut(NODES[self.addresses.index(member)])
 
     def cut_off_clients(self) -> AbstractContextManager[object]:

@@ -24,7 +24,7 @@ K = TypeVar("K")
 CONNECT_S: Final = 5.0
 LACKS: Final[dict[Effect, str]] = {
     "slow": "a delay would replace the queueing discipline of the machines' interfaces",
-    "reorder": "only --links proxies can distinguish requests",
+    "reorder": "only --links proxies can reorder requests",
 }
 OPEN_PORTS: Final = "The nodes use TCP ports from 10000 up: open them in the firewall"
 NO_CUTS: Final = "so its links cannot be cut. --nemesis kill,pause,restart works without that"

@@ -59,18 +59,22 @@ class KafkaCompatible(BrokerSystem):
     no_clock_faults = "the suite changes only the clocks of programs that it knows"
 
     start_command = Option("", "starts node $NODE", name="start")
-    stop_command = Option("", "shuts it down, if `start` is not in the foreground", name="stop")
-    kill_command = Option("", "kills it", name="kill")
-    pause_command = Option("", "pauses it", name="pause")
-    resume_command = Option("", "lets it go on", name="resume")
+    stop_command = Option(
+        "", "shuts the node down, if `start` runs it in the background", name="stop"
+    )
+    kill_command = Option("", "kills node $NODE", name="kill")
+    pause_command = Option("", "pauses node $NODE", name="pause")
+    resume_command = Option("", "resumes node $NODE after a pause", name="resume")
     fault_command = Option("", "begins your own fault, for --nemesis command", name="fault")
-    heal_command = Option("", "ends it", name="heal")
+    heal_command = Option("", "ends your own fault on node $NODE", name="heal")
     servers = Option("", "HOST:PORT of each node of a running cluster", name="bootstrap")
     port = Option(0, "the port for clients on every machine; 0 picks free ones")
-    peer_port = Option(0, "the same for peers")
-    acks = Option("all", "of the producers without transactions", choices=("all", "1"))
-    replication_factor = Option(0, f"of the topics; 0 is {REPLICAS}, or all of fewer brokers")
-    topic_settings = Option("", "NAME=VALUE, separated by spaces")
+    peer_port = Option(0, "the port for peers on every machine; 0 picks free ones")
+    acks = Option("all", "the acks of producers without transactions", choices=("all", "1"))
+    replication_factor = Option(
+        0, f"replicas per partition; 0 means {REPLICAS}, or all brokers if there are fewer"
+    )
+    topic_settings = Option("", "settings of the topics, as NAME=VALUE separated by spaces")
 
     @classmethod
     def _commands(cls) -> dict[str, str]:
@@ -112,7 +116,9 @@ class KafkaCompatible(BrokerSystem):
     def _topic_settings(cls) -> dict[str, str]:
         pairs = [each.partition("=") for each in cls.topic_settings.split()]
         if not all(name and equals for name, equals, _ in pairs):
-            raise Unsuitable("The option topic-settings is NAME=VALUE, separated by spaces.")
+            raise Unsuitable(
+                "The option topic-settings must be NAME=VALUE pairs, separated by spaces."
+            )
         return {name: value for name, _, value in pairs}
 
     @classmethod
@@ -127,7 +133,7 @@ class KafkaCompatible(BrokerSystem):
             return f"no command was given: -O {missing[0]}=COMMAND"
         is_by_commands = fault in NEEDS and fault not in ("partition-kill", "freeze")
         if cls.servers and not is_by_commands and fault not in OF_CLIENTS:
-            return "a running cluster gets only your commands: see --nemesis command"
+            return "a running cluster only gets faults from your commands: see --nemesis command"
         return ""
 
     def __init__(

@@ -82,7 +82,7 @@ class Postgres(Processes):
     default_workload = "append"
 
     isolation = Option("serializable", "the level of all transactions", choices=tuple(MODELS))
-    settings = Option("", "more of the server's, as NAME=VALUE with spaces between them")
+    settings = Option("", "additional server settings, as NAME=VALUE separated by spaces")
     bin = Option("", "the directory of initdb and postgres, if not Debian's newest or on the PATH")
 
     @classmethod
@@ -101,7 +101,7 @@ class Postgres(Processes):
         try:
             settings += shlex.split(self.settings)
         except ValueError as error:
-            raise Unsuitable(f"the option settings: {error}") from error
+            raise Unsuitable(f"the option settings cannot be split into words: {error}") from error
         arguments = [word for setting in settings for word in ("-c", setting)]
         return ["sh", "-c", SCRIPT, "sh", self.bin, str(node), *arguments]
 

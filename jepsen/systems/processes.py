@@ -102,7 +102,7 @@ class Processes:
         return self._ports()
 
     def prepare_frames(self) -> str:
-        return "only requests of Kafka's protocol can be distinguished"
+        return "only requests of Kafka's protocol can be reordered"
 
     def _ports(self, relay: Callable[[], Relay] = PassThrough, port: int = 0) -> dict[int, int]:
         """Pick a free port for each node, or use `port` for all, and publish them through the

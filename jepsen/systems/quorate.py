@@ -46,7 +46,7 @@ class Quorate(QuorateNodes, BrokerSystem):
 
     kinds = BrokerSystem.kinds | {"table", "delay"}
     no_transfers = no_replacements = ""
-    tiered = Option(False, "topics keep 2 s on the disks, and the rest in a folder as object store")
+    tiered = Option(False, "use tiered storage in a local folder, with 2 s of local retention")
 
     def __init__(
         self, directory: Path, links: Links | None = None, nodes: Sequence[int] = (1, 2, 3)

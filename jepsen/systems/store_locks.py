@@ -22,8 +22,8 @@ class StoreLocks(StoreSystem):
     members."""
 
     kinds: ClassVar[frozenset[str]] = frozenset(["lock"])
-    no_disk_faults = "the system `store` has them"
-    api = Option("asyncio", "what the holders use", choices=APIS)
+    no_disk_faults = "use --system store to test disk faults"
+    api = Option("asyncio", "the API through which the holders acquire the lock", choices=APIS)
     embedded = Option(False, "the holders run in the members' processes")
 
     @cached_property
