@@ -61,8 +61,8 @@ async def _opened(opener: Opener) -> AsyncIterator[Store]:
         asyncio.get_running_loop()
     except RuntimeError:
         raise RuntimeError(
-            "metadata.aio needs asyncio, which does not run this code: with trio, use "
-            "metadata.open or metadata.connect"
+            "quorate.store.aio needs asyncio, which does not run this code: with trio, use "
+            "quorate.store.open or quorate.store.connect"
         ) from None
     thread = StoreThread(opener)
     try:

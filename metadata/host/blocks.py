@@ -49,7 +49,7 @@ class _AsyncBlock(_SingleUse):
     def __enter__(self) -> NoReturn:
         raise TypeError(
             f"this {self._name}(...) needs `async with`: without an event loop, "
-            "use metadata.blocking"
+            "use quorate.store.blocking"
         )
 
     def __exit__(self, *raised: object) -> None:
@@ -93,6 +93,6 @@ def require_trio(name: str) -> None:
         trio.lowlevel.current_task()
     except RuntimeError:
         raise RuntimeError(
-            f"metadata.{name} needs trio, which does not run this code: with asyncio, use "
-            f"metadata.aio.{name}, and without an event loop metadata.blocking.{name}"
+            f"quorate.store.{name} needs trio, which does not run this code: with asyncio, use "
+            f"quorate.store.aio.{name}, and without an event loop quorate.store.blocking.{name}"
         ) from None

@@ -145,7 +145,7 @@ async def start(
     `Store.serve_etcd`."""
     name, port = _to_bind(address)
     if not isinstance(tls, Tls | bool | None):
-        raise wrong_type("tls", "True, False or a metadata.Tls", tls)
+        raise wrong_type("tls", "True, False or a quorate.store.Tls", tls)
     advertise = text_option("advertise", advertise) and client_url(advertise)
     chosen = tls if isinstance(tls, Tls) else protection.tls if tls else None
     context = None if chosen is None else etcd_context(chosen)

@@ -157,7 +157,7 @@ async def open_store(
     timeout, limits = arguments.checked_timeout(timeout), checked_limits(limits)
     sync, moved = arguments.flag("sync", sync), checked_moves(moved)
     if objects is not None and not hasattr(objects, "captured"):
-        raise arguments.wrong_type("objects", "the table of `metadata.syncobj`", objects)
+        raise arguments.wrong_type("objects", "the table of `quorate.store.syncobj`", objects)
     protection = Protection.of_member(secret, peer_secret, tls)
     protection.accept_also(alternate_secret, alternate_peer_secret)
     if tls is not None and not tls.trusted_ca_file and {*peers} - {address}:

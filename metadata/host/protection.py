@@ -184,7 +184,7 @@ def _checked(secret: object, tls: object) -> str:
     """Validate the options `secret` and `tls`, and return the secret. None is refused, so that an
     unset environment variable does not leave the store open."""
     if not isinstance(tls, Tls | None):
-        raise arguments.wrong_type("tls", "a metadata.Tls", tls)
+        raise arguments.wrong_type("tls", "a quorate.store.Tls", tls)
     return arguments.text_option("secret", arguments.text("secret", secret))
 
 

@@ -344,12 +344,14 @@ class Store(AuthMethods):
         - `advertise` is the URL that the list of members gives to clients, if they do not reach
           this member at `address` (containers, proxies).
         """
-        raise TypeError("only a member serves etcd's API: call this on a store of `metadata.open`")
+        raise TypeError(
+            "only a member serves etcd's API: call this on a store from `quorate.store.open`"
+        )
 
     async def serve_metrics(self, address: str | int) -> str:
         """Serve `/metrics` and the health probes, without TLS, and return the URL. The address and
         the requirements are those of `serve_etcd`."""
-        raise TypeError("only a member has metrics: call this on a store of `metadata.open`")
+        raise TypeError("only a member has metrics: call this on a store from `quorate.store.open`")
 
     # --- members
 

@@ -393,7 +393,9 @@ class StoreMachine:
 
     def _objects(self) -> ReplicatedObjects:
         if self.objects is None:
-            raise CorruptLog("this store has replicated objects: `metadata.syncobj` opens it")
+            raise CorruptLog(
+                "this store has replicated objects: open it with `quorate.store.syncobj`"
+            )
         return self.objects
 
     def _change_members(

@@ -128,7 +128,7 @@ def test_a_holder_that_waits_for_itself_is_told(member):
 def test_the_api_for_trio_names_that_for_asyncio(tmp_path):
     (address,) = addresses(1)
     for block in (metadata.open(tmp_path / "store", address), metadata.connect(address)):
-        with pytest.raises(RuntimeError, match=r"with asyncio, use metadata\.aio\."):
+        with pytest.raises(RuntimeError, match=r"with asyncio, use quorate\.store\.aio\."):
             asyncio.run(block.__aenter__())
     assert not any(tmp_path.iterdir())
 
@@ -151,7 +151,7 @@ def test_a_copy_overrides_defaults_whose_keys_are_text():
 
 async def test_the_api_for_asyncio_names_that_for_trio(tmp_path):
     (address,) = addresses(1)
-    with pytest.raises(RuntimeError, match=r"metadata\.aio needs asyncio"):
+    with pytest.raises(RuntimeError, match=r"quorate\.store\.aio needs asyncio"):
         await aio.open(tmp_path / "store", address).__aenter__()
     assert not any(tmp_path.iterdir())
 
@@ -159,5 +159,5 @@ async def test_the_api_for_asyncio_names_that_for_trio(tmp_path):
 def test_a_plain_with_names_the_blocking_api():
     (address,) = addresses(1)
     for module in (metadata, aio):
-        with pytest.raises(TypeError, match=r"metadata\.blocking"), module.connect(address):
+        with pytest.raises(TypeError, match=r"quorate\.store\.blocking"), module.connect(address):
             pass
