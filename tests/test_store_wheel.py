@@ -16,7 +16,7 @@ import pytest
 from hatchling.builders.wheel import WheelBuilder
 
 from raftlog import free_ports
-from tests.live.example import Example, ended
+from tests.live.example import EXAMPLES, Example, ended
 
 ROOT = Path(__file__).resolve().parent.parent
 PROJECT = ROOT / "packaging" / "store"
@@ -96,6 +96,10 @@ def test_the_examples_run_with_it_alone(tmp_path: Path) -> None:
         "feature_flags.py": ([str(web), third], f"* Running on http://127.0.0.1:{web}"),
     }
     for name, (arguments, line) in runs.items():
-        example = Example(name, tmp_path, *arguments, python=python)
+        # This wheel has no package `quorate`: its README says to import `metadata` instead.
+        program = tmp_path / name
+        text = (EXAMPLES / name).read_text(encoding="utf-8")
+        program.write_text(text.replace("quorate.store", "metadata"), encoding="utf-8")
+        example = Example(str(program), tmp_path, *arguments, python=python)
         with ended({1: example}):
             example.wait_for_line(line.format(process=example.process.pid))

@@ -13,10 +13,9 @@ from __future__ import annotations
 
 import sys
 
+import quorate.store
 from flask import Flask, request
-
-import metadata
-from metadata import blocking
+from quorate.store import blocking
 
 port, address, *others = sys.argv[1:]
 app = Flask(__name__)
@@ -38,7 +37,7 @@ def change(name: str) -> str:
     return "written\n"  # it is durable on a majority
 
 
-@app.errorhandler(metadata.StoreError)
+@app.errorhandler(quorate.store.StoreError)
 def not_written(error: Exception) -> tuple[str, int]:
     return f"{type(error).__name__}: {error}\n", 503
 

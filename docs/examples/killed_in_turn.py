@@ -1,5 +1,5 @@
 """Three processes share a dictionary and a lock, and are killed one after the other (kill -9).
-Acknowledged writes are recorded in a file. At the end, each process prints how many are lost.
+Acknowledged writes are recorded in a file. At the end, each process prints how many it lacks.
 
     python killed_in_turn.py                    # with quorate
     ENGINE=pysyncobj python killed_in_turn.py   # with PySyncObj's engine"""
@@ -19,8 +19,8 @@ if os.environ.get("ENGINE") == "pysyncobj":
     from pysyncobj import SyncObj, SyncObjConf, SyncObjException
     from pysyncobj.batteries import ReplDict, ReplLockManager
 else:
-    from metadata.syncobj import SyncObj, SyncObjConf, SyncObjException
-    from metadata.syncobj.batteries import ReplDict, ReplLockManager
+    from quorate.store.syncobj import SyncObj, SyncObjConf, SyncObjException
+    from quorate.store.syncobj.batteries import ReplDict, ReplLockManager
 
 ADDRESSES = os.environ.get("MEMBERS", "127.0.0.1:7221 127.0.0.1:7222 127.0.0.1:7223").split()
 NOTED = Path("acknowledged")

@@ -13,20 +13,20 @@ import asyncio
 import os
 import sys
 
+import quorate.store
 from apscheduler.schedulers.asyncio import AsyncIOScheduler
-
-import metadata
-from metadata import aio
+from quorate.store import aio
 
 LOCK_TTL_S = 3
 
 
-async def report(store: aio.Store, lock: metadata.Held) -> None:
-    """The job. Its progress is in the store, for the next process that runs it."""
+async def report(store: aio.Store, lock: quorate.store.Held) -> None:
+    """Write the next report. Its number is in the store, so another process can continue."""
     last = await store.get("reports")
     number = int(last.value) + 1 if last else 1
-    still_mine = metadata.created(lock.key) == lock.token  # the lock was not taken over
-    written = await store.txn([still_mine], [metadata.put("reports", str(number))])
+    # The write only succeeds while our key of the lock exists, so a former holder is fenced.
+    still_mine = quorate.store.created(lock.key) == lock.token
+    written = await store.txn([still_mine], [quorate.store.put("reports", str(number))])
     if written.succeeded:
         print(f"report {number} by process {os.getpid()}", flush=True)
 
@@ -48,7 +48,11 @@ async def main(address: str, *others: str) -> None:
         while True:
             try:
                 await schedule(store)
-            except (metadata.LeaseLost, metadata.Unavailable, metadata.OutcomeUnknown) as error:
+            except (
+                quorate.store.LeaseLost,
+                quorate.store.Unavailable,
+                quorate.store.OutcomeUnknown,
+            ) as error:
                 print(f"not scheduling: {error}", flush=True)
 
 

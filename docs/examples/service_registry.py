@@ -11,14 +11,13 @@ from __future__ import annotations
 
 import sys
 
+import quorate.store
 import trio
-
-import metadata
 
 TTL_S = 3
 
 
-async def register(store: metadata.Store, name: str, address: str) -> None:
+async def register(store: quorate.store.Store, name: str, address: str) -> None:
     """Register, and print the registry whenever it changes, until the lease expires."""
     async with store.lease(TTL_S) as lease, store.watch(prefix="services/") as changes:
         await store.put(f"services/{name}", address, lease=lease)
@@ -29,11 +28,15 @@ async def register(store: metadata.Store, name: str, address: str) -> None:
 
 
 async def main(name: str, address: str, others: list[str]) -> None:
-    async with metadata.open(f"registry-data/{name}", address, others) as store:
+    async with quorate.store.open(f"registry-data/{name}", address, others) as store:
         while True:
             try:
                 await register(store, name, address)
-            except (metadata.LeaseLost, metadata.Unavailable, metadata.OutcomeUnknown) as error:
+            except (
+                quorate.store.LeaseLost,
+                quorate.store.Unavailable,
+                quorate.store.OutcomeUnknown,
+            ) as error:
                 print(f"not registered: {error}", flush=True)  # there is no majority: retry
 
 

@@ -9,8 +9,7 @@ from typing import Any
 
 import pika
 from pika.exceptions import AMQPError
-
-from jepsen.adapter import Failed, Option, Processes, Unknown
+from quorate.suite import Failed, Option, Processes, Unknown
 
 
 class Rabbit(Processes):

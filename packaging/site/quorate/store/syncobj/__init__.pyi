@@ -1,0 +1,1 @@
+from metadata.syncobj import *  # noqa: F403

@@ -1,0 +1,1 @@
+from metadata.syncobj.batteries import *  # noqa: F403
