@@ -61,7 +61,7 @@ async def _opened(opener: Opener) -> AsyncIterator[Store]:
         asyncio.get_running_loop()
     except RuntimeError:
         raise RuntimeError(
-            "quorate.store.aio needs asyncio, which does not run this code: with trio, use "
+            "quorate.store.aio needs asyncio, which is not running this code: with trio, use "
             "quorate.store.open or quorate.store.connect"
         ) from None
     thread = StoreThread(opener)

@@ -385,7 +385,7 @@ def _seconds(options: dict[str, Any], name: str, default: float) -> float:
         return checked_timeout(float(options.get(name, default)))
     except (TypeError, ValueError):
         raise tooz.ToozError(
-            f"{name} is a number of seconds above 0, at most {SECONDS_MAX:.0f}"
+            f"{name} must be a number of seconds above 0, at most {SECONDS_MAX:.0f}"
         ) from None
 
 

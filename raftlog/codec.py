@@ -85,7 +85,7 @@ def encode(group: int, message: Message) -> list[Buffer]:
     try:
         return _ENCODERS[type(message)](group, message)
     except (StructError, OverflowError) as error:
-        raise ValueError(f"{type(message).__name__} does not fit the wire: {error}") from error
+        raise ValueError(f"{type(message).__name__} cannot be encoded: {error}") from error
 
 
 def decode(frame: Buffer) -> tuple[int, Message]:

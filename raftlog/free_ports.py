@@ -32,7 +32,7 @@ def pick(count: int) -> list[int]:
             if len(picked) == count:
                 return picked
     raise OSError(
-        errno.EADDRINUSE, f"found no {count} free ports between {LOWEST_PICKED} and {highest}"
+        errno.EADDRINUSE, f"could not find {count} free ports between {LOWEST_PICKED} and {highest}"
     )
 
 

@@ -211,7 +211,7 @@ def bench(
     _check_options(load)
     plan, targets = _plan(load), [target.without(*_UNSUITABLE)]
     if html is not None and not html.exists() and not os.access(html.parent, os.W_OK):
-        raise _usage(f"--html: {html.parent} is no directory in which a file can be created")
+        raise _usage(f"--html: {html.parent} is not a directory in which a file can be created")
     if (against, against_profile, against_config) != (None, None, None):
         other = destination.other_cluster(against, against_profile, against_config, "--against")
         targets.append(_like(targets[0], other))
@@ -246,7 +246,7 @@ def _check_options(load: dict[str, Any]) -> None:
             raise _usage(f"--{name.replace('configs', 'config').replace('_', '-')} {why}")
 
     if load["throughput"] not in (None, -1) and load["throughput"] < 0.01:
-        raise _usage("--throughput is at least 0.01 records a second, or -1 for full speed")
+        raise _usage("--throughput must be at least 0.01 records a second, or -1 for full speed")
     if load["payload_file"] is not None:
         refuse("and --payload-file exclude each other", "record_size")
     if load["topic"] is None:

@@ -363,8 +363,8 @@ def cancel(
         raise Failed("no waiting record has this key")
     if late := sum(row["outcome"] == TOO_LATE for row in rows):
         raise Failed(
-            f"{late} of {counted(len(rows), 'record')} did not wait: delivered, refused or "
-            "cancelled before, or never written"
+            f"{late} of {counted(len(rows), 'record')} could not be cancelled: delivered, "
+            "refused or cancelled before, or never written"
         )
 
 

@@ -124,7 +124,7 @@ def content_options(command: Command) -> Command:
 def create(name: str, is_used: bool, output: str, **given: Any) -> None:
     """Create a profile. This does not connect to the cluster."""
     if os.path.exists(profiles.path_of(name)):
-        raise AlreadyExists(f"there is a profile {name}: `quorate profile alter` changes it")
+        raise AlreadyExists(f"profile {name} already exists: `quorate profile alter` changes it")
     made = _changed(Profile(name, {}, {}), given)
     profiles.save(made)
     if is_used:

@@ -336,7 +336,7 @@ def _nodes(brokers: str | None) -> list[int] | None:
     try:
         return [int(each) for each in brokers.split(",")]
     except ValueError:
-        raise Invalid(f"--brokers {brokers}: not ids like 4,2,3") from None
+        raise Invalid(f"--brokers {brokers}: expected broker ids like 4,2,3") from None
 
 
 def _turned(nodes: list[int], by: int) -> list[int]:
@@ -507,7 +507,7 @@ def re_replicate(
 
     there = run(target, moving.layout_with, broker)
     if advice := lost_replicas.advice(broker, there):
-        raise ClusterUnavailable(f"broker {broker} has to run to be re-replicated", advice)
+        raise ClusterUnavailable(f"broker {broker} must be running to be re-replicated", advice)
     plan = {partition: nodes for partition, nodes in there.replicas.items() if broker in nodes}
     offline = run(target, moving.replicas_on, broker)
     for at in sorted(there.held_by(broker) - offline.keys()):

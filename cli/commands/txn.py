@@ -402,7 +402,7 @@ async def _abort_hanging(
             {x.transactional_id for x in hanging.coordinated if topic_partition in x.partitions}
         )
         raise NotFound(
-            f"no transaction that hangs begins at offset {start_offset} of "
+            f"no hanging transaction begins at offset {start_offset} of "
             f"{topic_partition.topic} {topic_partition.partition}"
             + (f"; coordinators know those of {', '.join(known)}: see --id" if known else "")
         )

@@ -86,9 +86,7 @@ def create(
 ) -> None:
     """Create a user who authenticates with a password."""
     if name in _credentials(target):
-        raise AlreadyExists(
-            f"there is a user {name!r} already: {hint('quorate user passwd', name)}"
-        )
+        raise AlreadyExists(f"user {name!r} already exists: {hint('quorate user passwd', name)}")
     password = _password(generate)
     wanted = dict.fromkeys(mechanisms or TITLES, iterations)
     _set(target, name, wanted, password)

@@ -28,5 +28,7 @@ def read_password(prompt: str) -> str:
     if not is_utf8(given):
         raise not_text("the password")
     if not 0 < len(given) <= CHARACTERS_MAX:
-        raise Invalid(f"a password has 1 to {CHARACTERS_MAX} characters: give it on standard input")
+        raise Invalid(
+            f"a password must have 1 to {CHARACTERS_MAX} characters: give it on standard input"
+        )
     return given

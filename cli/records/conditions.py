@@ -33,7 +33,7 @@ class Condition:
         path = found[1].strip().split(".") if found else []
         if found is None or not all(path):
             raise ValueError(
-                f"{text[:80]!r} is no condition: give a field, one of = != < <= > >= ~, and a "
+                f"{text[:80]!r} is not a condition: give a field, one of = != < <= > >= ~, and a "
                 "value, such as customer.country=DE."
             )
         self.side = path.pop(0) if path[0] in _SIDES else "value"

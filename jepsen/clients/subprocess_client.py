@@ -93,7 +93,7 @@ class SubprocessClient:
             self._process.stdin.flush()
             line = self._process.stdout.readline()
         if not line:
-            raise Unknown("the client's process has ended")
+            raise Unknown("the client's process has exited")
         with _PARSER:
             error, result = literal_eval(line)
         if error:

@@ -137,7 +137,7 @@ class QueueClient:
             for _, key, value in sends
         ]
         if min(offsets.values()) < 0:
-            raise Unknown("not all was answered", done)
+            raise Unknown("not all requests were answered", done)
         return done
 
     async def _send_to(self, key: int, values: list[int]) -> list[int]:

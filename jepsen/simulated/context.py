@@ -121,9 +121,7 @@ class SimulatedContext(RunContext):
         excuses = [os.strerror(code) for kind, code in FATAL.items() if self.has_planned(kind)]
         for address, reason in self.cluster.world.endings:
             if not any(excuse in reason for excuse in excuses):
-                raise Violation(
-                    "ended", f"the broker at address {address} has ended itself: {reason}"
-                )
+                raise Violation("ended", f"the broker at address {address} has exited: {reason}")
 
     def begin_fault(self, number: int, name: str, whom: Any) -> None:
         """Record the beginning of a fault."""

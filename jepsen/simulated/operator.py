@@ -559,7 +559,7 @@ class _Operators:
         client.retry = client.retry._replace(codes=client.retry.codes.difference(GONE))
         while await self._re_replicate_rest(client) or self._moving() or self._is_re_replicating():
             if cluster.reactor.now_us() > due_us:
-                raise Violation("unsettled", f"moves do not end: {self._moving()}")
+                raise Violation("unsettled", f"reassignments do not finish: {self._moving()}")
             await self._context.pause(0.2)
 
     async def _re_replicate_rest(self, client: SimClient) -> bool:

@@ -104,7 +104,7 @@ async def _until(
     give_up_us = cluster.reactor.now_us() + SETTLE_US
     while not holds():
         if cluster.reactor.now_us() > give_up_us:
-            raise Violation("unsettled", f"the script has waited in vain for {what}")
+            raise Violation("unsettled", f"the script timed out waiting for {what}")
         await cluster.sleep(look_us)
 
 

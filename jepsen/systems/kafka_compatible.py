@@ -100,7 +100,7 @@ class KafkaCompatible(BrokerSystem):
             )
         for pair in PAIRS:
             if len(given.keys() & pair) == 1:
-                raise Unsuitable(f"The options {' and '.join(pair)} need each other.")
+                raise Unsuitable(f"The options {' and '.join(pair)} must be given together.")
         if given.keys() & {"stop", "kill"} and "start" not in given:
             raise Unsuitable("The options stop and kill need start, to bring the node back.")
         if count and "start" in given and "stop" not in given:
@@ -295,7 +295,7 @@ class KafkaCompatible(BrokerSystem):
                 code = process.wait(RUN_S)
             except subprocess.TimeoutExpired:
                 os.killpg(process.pid, self.stop_signal)
-                raise Unsuitable(f"{name} of node {node} did not end in {RUN_S:g} s") from None
+                raise Unsuitable(f"{name} of node {node} did not finish in {RUN_S:g} s") from None
         else:
             code, output = self.host_of(node).execute(self._words(name, node))
             with (self.directory / f"{node}.log").open("a") as log:

@@ -49,7 +49,7 @@ class LiveSettings:
         """The current value of a setting with a fraction. TypeError for other types."""
         value = broker_value(name, self.layers())
         if type(value) is not float:
-            raise TypeError(f"{name} is not a number with a fraction: {value!r}")
+            raise TypeError(f"{name} is not a floating-point number: {value!r}")
         return value
 
     def switch(self, name: str) -> bool:
@@ -70,7 +70,7 @@ class LiveSettings:
         """The current value of a text setting, or None when it is not set."""
         value = broker_value(name, self.layers())
         if value is not None and type(value) is not str:
-            raise TypeError(f"{name} is not a text: {value!r}")
+            raise TypeError(f"{name} is not text: {value!r}")
         return value
 
     def items(self, name: str) -> tuple[str, ...]:

@@ -102,7 +102,7 @@ class AuthMethods(ABC):
         """Let a role read or write one key, all keys with a prefix, or those from `start` to before
         `end`. This replaces the role's earlier permission for the same range."""
         if access not in ACCESSES:
-            raise ValueError(f"access is one of {', '.join(ACCESSES)}, not {access!r}")
+            raise ValueError(f"access must be one of {', '.join(ACCESSES)}, not {access!r}")
         change = _of_range(changes.GRANT_PERMISSION, role, key, prefix, start, end)
         await self._write(change._replace(access=ACCESSES.index(access)))
 

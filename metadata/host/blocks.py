@@ -93,6 +93,6 @@ def require_trio(name: str) -> None:
         trio.lowlevel.current_task()
     except RuntimeError:
         raise RuntimeError(
-            f"quorate.store.{name} needs trio, which does not run this code: with asyncio, use "
+            f"quorate.store.{name} needs trio, which is not running this code: with asyncio, use "
             f"quorate.store.aio.{name}, and without an event loop quorate.store.blocking.{name}"
         ) from None

@@ -237,14 +237,14 @@ class RemoteStore(Store):
             answer = await self.answer(call)
             self._silence.succeeded()
             if answer.error is not None:
-                return "" if answer.error == REFUSED else "does not respond any more"
+                return "" if answer.error == REFUSED else "no longer responds"
             status = Status(*answer.value)
             if status.leader is None and len(self._addresses) > 1 and not self._saving:
                 return "knows no leader: is a majority of the members running?"
             return ""
         if scope.cancelled_caught:
             self._silence.failed(limit_s)
-        return "does not respond any more"
+        return "no longer responds"
 
     def _connected(self, number: int) -> None:
         self.connection = number
@@ -327,7 +327,7 @@ class RemoteStore(Store):
         while more and len(rows) != wanted.limit:
             if wanted.sort_by or wanted.descending:
                 raise errors.TooLarge(
-                    "so many keys cannot be sorted: read them in key order, or use a limit"
+                    "there are too many keys to sort: read them in key order, or use a limit"
                 )
             # A member of an earlier release truncates large answers. Read the rest at the same
             # revision, so that the result is consistent.

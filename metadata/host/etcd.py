@@ -258,7 +258,7 @@ class EtcdPort:
             finally:
                 serving.cancel()  # The connections end after the next line.
                 self._send_last_responses()
-        raise AssertionError("only a cancellation ends this")
+        raise AssertionError("this should run until it is cancelled")
 
     def _send_last_responses(self) -> None:
         """Send the watches' last responses before the port closes. The reactor may have stopped

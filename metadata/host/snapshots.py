@@ -213,7 +213,7 @@ def _read_etcd(file: bytes) -> StoreMachine:
         from metadata.etcd.snapshots import read
     except ModuleNotFoundError as error:
         raise ValueError(
-            "it is a snapshot of etcd, and reading it needs the extra `etcd`: "
+            "it is an etcd snapshot, and reading it needs the extra `etcd`: "
             "pip install h11 hpack msgspec protobuf (docs/start/install.md)"
         ) from error
     return read(file)

@@ -172,7 +172,7 @@ class Store(AuthMethods):
             raise TypeError("give the keys to delete: a key, a prefix, or start and end")
         low, high = span(key, prefix, start, end)
         if end is not None and not high:
-            raise InvalidRequest("end is empty: leave it out to delete all keys from start on")
+            raise InvalidRequest("end is empty: leave it out to delete all keys from start onward")
         _, answer = await self._releases.write(self._write, Delete(low, high))
         return int(answer[0])
 
@@ -523,7 +523,7 @@ def _ttl(ttl: object) -> int:
     seconds = int(ttl) if isinstance(ttl, float) and ttl.is_integer() else ttl
     if type(seconds) is not int or not 1 <= seconds <= TTL_SECONDS_MAX:
         raise InvalidRequest(
-            f"ttl is a whole number of seconds from 1 to {TTL_SECONDS_MAX}, not {shown(ttl)}"
+            f"ttl must be a whole number of seconds from 1 to {TTL_SECONDS_MAX}, not {shown(ttl)}"
         )
     return seconds
 

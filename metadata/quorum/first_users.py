@@ -35,5 +35,5 @@ def read_first_users(fs: FileSystem) -> tuple[FirstUser, ...]:
         file.close()
     users = tuple([record for record in records if isinstance(record, FirstUser)])
     if len(users) < len(records):
-        raise Misconfigured(f"{FILE_NAME} has other records than those of users")
+        raise Misconfigured(f"{FILE_NAME} has records other than user credentials")
     return users

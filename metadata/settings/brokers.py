@@ -41,7 +41,7 @@ def _map_of_protocols(text: str) -> tuple[str, ...]:
         if not name or not colon:
             raise ValueError(f"{pair.strip()!r} is not NAME:PROTOCOL")
         if protocol.upper() not in _PROTOCOLS:
-            raise ValueError(f"{protocol!r} is none of {', '.join(_PROTOCOLS)}")
+            raise ValueError(f"{protocol!r} is not one of {', '.join(_PROTOCOLS)}")
         pairs.append(f"{name.upper()}:{protocol.upper()}")
     return tuple(pairs)
 

@@ -119,7 +119,7 @@ _ALL_BUT_COPIERS: Final = (
 OPEN: Final = TopicState(
     name="open for producers",
     writers=_ALL_BUT_COPIERS,
-    advice="it is not being filled, or not any more",
+    advice="it is not being filled, or no longer is",
 )
 FILLING: Final = TopicState(
     name="being filled from a backup or another cluster",

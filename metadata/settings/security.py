@@ -49,7 +49,7 @@ def _list_of(words: tuple[str, ...]) -> SettingParser:
         given = tuple([part.strip() for part in text.split(",") if part.strip()])
         for word in given:
             if word not in words:
-                raise ValueError(f"{word!r} is none of {', '.join(words)}")
+                raise ValueError(f"{word!r} is not one of {', '.join(words)}")
         return given
 
     return Parsed(parse, f"a list of {', '.join(words)}")

@@ -37,7 +37,7 @@ def whole(name: str, given: Any, low: int = 0) -> int:
     if isinstance(given, bool) or not hasattr(given, "__index__"):
         raise wrong_type(name, "a whole number", given)
     if not low <= (number := index(given)) <= NUMBER_MAX:
-        raise InvalidRequest(f"{name} is a whole number from {low} to {NUMBER_MAX}")
+        raise InvalidRequest(f"{name} must be a whole number from {low} to {NUMBER_MAX}")
     return number
 
 
@@ -58,7 +58,7 @@ def number(name: str, given: Any) -> float:
         raise wrong_type(name, "a number", given)
     bounded: Any = given
     if isnan(bounded := min(max(bounded, -NUMBER_MAX), NUMBER_MAX)):
-        raise InvalidOption(f"{name} is a number, not NaN")
+        raise InvalidOption(f"{name} must be a number, not NaN")
     return bounded  # type: ignore[no-any-return]
 
 
@@ -73,7 +73,9 @@ def wait_s(name: str, given: Any) -> float | None:
 def checked_timeout(given: Any) -> float:
     """Validate the option `timeout`, which is a positive number of seconds, and return it."""
     if not 0 < (seconds := number("timeout", given)) <= SECONDS_MAX:
-        raise InvalidOption(f"timeout is a number of seconds above 0, at most {SECONDS_MAX:.0f}")
+        raise InvalidOption(
+            f"timeout must be a number of seconds above 0, at most {SECONDS_MAX:.0f}"
+        )
     return float(seconds)
 
 
@@ -107,7 +109,7 @@ def path(name: str, given: Any) -> str:
         raise wrong_type(name, "a path", given)
     found = text(name, os.fspath(given))
     if not found or "\0" in found:
-        raise InvalidOption(f"{name} is a path, not {found!r}")
+        raise InvalidOption(f"{name} must be a path, not {found!r}")
     return found
 
 
@@ -115,11 +117,11 @@ def listed(name: str, given: Any, kinds: type | tuple[type, ...], what: str) -> 
     """Validate that an argument is a list of items of the types `kinds`, and return it as a tuple.
     `what` names the items in error messages."""
     if isinstance(given, (str, bytes, kinds)):
-        raise TypeError(f"{name} is a list of {what}, not a single {type(given).__name__}")
+        raise TypeError(f"{name} must be a list of {what}, not a single {type(given).__name__}")
     if not isinstance(given, Iterable):
         raise wrong_type(name, f"a list of {what}", given)
     items = tuple(given)
     for item in items:
         if not isinstance(item, kinds):
-            raise TypeError(f"{name} is a list of {what}, but has a {type(item).__name__}")
+            raise TypeError(f"{name} must be a list of {what}, but has a {type(item).__name__}")
     return items

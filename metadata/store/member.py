@@ -95,7 +95,7 @@ def checked_limits(given: object) -> StoreLimits:
     limits = {name: arguments.number(name, each) for name, each in given._asdict().items()}
     for name, limit in limits.items():
         if limit < (low := 1 if name.endswith("_bytes") else 0):
-            raise arguments.InvalidOption(f"{name} is at least {low}, not {limit}")
+            raise arguments.InvalidOption(f"{name} must be at least {low}, not {limit}")
     return StoreLimits(*map(int, limits.values()))
 
 

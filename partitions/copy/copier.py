@@ -295,7 +295,7 @@ class Copier:
         unlisted = {*await self._target.held()} - listed
         causes = {}
         if not self._target.keeps_generations:
-            text = "the source has no such topic any more; delete the copy, or --exclude it"
+            text = "the source no longer has this topic; delete the copy, or --exclude it"
             causes = dict.fromkeys(sorted(unlisted), (CopyFaultKind.DELETED, text))
         text = "this user may no longer describe it, so its copy stays as it was"
         causes |= dict.fromkeys(await self._source.hidden(unlisted), (CopyFaultKind.HIDDEN, text))

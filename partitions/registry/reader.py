@@ -252,5 +252,5 @@ class RegistryReader:
 def explained(error: ClientError) -> str:
     """Describe a broker's error for the registry's client, as the end of a sentence."""
     if error.code is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
-        return "it does not exist any more."
+        return "it no longer exists."
     return f"{error}." + (" Is a majority of the brokers running?" if error.retriable else "")

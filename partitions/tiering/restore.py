@@ -92,7 +92,7 @@ class TieredRestore:
         except ObjectMissing as error:
             self._segments = None
             raise ObjectMissing(
-                f"the restore cannot go on: {error}. `quorate topic trim` gives up the records "
+                f"the restore cannot continue: {error}. `quorate topic trim` gives up the records "
                 "before an offset"
             ) from None
         return copies[:count]

@@ -108,7 +108,7 @@ def ask(
             response.begin()
             length, body = response.length, response.read(bytes_max + 1)
     except (HTTPException, ValueError) as error:
-        raise ConnectionError("the port does not respond in HTTP") from error
+        raise ConnectionError("the response from this port is not HTTP") from error
     line = f"HTTP/{response.version / 10} {response.status} {response.reason}"
     has_length = response.chunked or length == len(body)
     return AdminPortResponse(line, body, has_length and len(body) <= bytes_max)

@@ -342,7 +342,7 @@ class Node:
         replica = self._replica
         replica.now_us = max(replica.now_us, now_us)
         if replica.term >= MAX_TERM:
-            raise RaftError(f"group {replica.group} has used up its terms: {MAX_TERM} is the last")
+            raise RaftError(f"group {replica.group} has run out of terms: {MAX_TERM} is the last")
         if replica.role is Role.LEADER or election.pledged(replica):
             return
         if replica.may_campaign():

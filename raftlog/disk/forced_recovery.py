@@ -38,7 +38,7 @@ def forced_term(term: int, last_term: int) -> int:
     forced = max(term, last_term) + TERM_JUMP
     if forced + TERM_JUMP > MAX_TERM:
         raise Misconfigured(
-            f"term {max(term, last_term)} leaves no space for a forced recovery: {MAX_TERM} is the "
+            f"term {max(term, last_term)} is too high for a forced recovery: {MAX_TERM} is the "
             "last one there is"
         )
     return forced

@@ -360,7 +360,7 @@ class DirectoryLock:
                 raise Misconfigured(
                     f"{self._path.parent} is in use by process {holder}, the parent of this "
                     "process: a worker has to connect to it instead, and a successor (as after "
-                    "gunicorn's USR2) can only open the directory when the parent has ended"
+                    "gunicorn's USR2) can only open the directory when the parent has exited"
                 ) from None
             raise Misconfigured(
                 f"{self._path.parent} is in use by process {holder}: stop it first, or give "

@@ -639,7 +639,9 @@ def _reason(
 ) -> str:
     """Return the message for the operator that explains why a handshake failed."""
     if isinstance(error, trio.TooSlowError):
-        return f"no whole hello within {limit_s:g} s: it is still starting, or is no quorate broker"
+        return (
+            f"no whole hello within {limit_s:g} s: it is still starting, or is not a quorate broker"
+        )
     if isinstance(error, NotTls) and tls is not None:
         return f"this port needs TLS: {tls.advice}"
     if isinstance(error, ssl.SSLError):

@@ -76,7 +76,7 @@ def test_records_are_listed_in_order_and_cancelled(quorate, broker):
     assert "needs --partition" in quorate("delay", "cancel", "t", "--offset", "1").err
     late = quorate("delay", "cancel", "t", "-p", "1", "--offset", "1", "--offset", "9")
     assert (late.code, late.out.count("cancelled")) == (ExitCode.FAILED, 1)
-    assert "1 of 2 records did not wait" in late.err
+    assert "1 of 2 records could not be cancelled" in late.err
     assert [row["waiting"] for row in as_json(quorate, "delay", "describe", "t")] == [1, 0]
     assert "NEXT DUE" in quorate("delay", "describe", "t").out
 

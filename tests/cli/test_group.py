@@ -101,7 +101,7 @@ def test_partitions_that_are_gone_have_no_lag(quorate: Runner, broker: Broker) -
     (found,) = json.loads(result.out)
     assert (result.code, found["lag"], found["failures"]) == (0, 60, [])
     reset = quorate("group", "reset-offsets", "idle", "--all-topics", "--to-latest")
-    assert "t has no partition 1 any more" in reset.err
+    assert "t no longer has partition 1" in reset.err
 
 
 def test_assigned_partitions_that_are_hidden_are_counted(quorate: Runner, broker: Broker) -> None:

@@ -234,10 +234,10 @@ def test_a_queue_is_created_and_counted(
 ) -> None:
     broker = Broker(monkeypatch)
     assert "no such queue: jobs" in quorate("queue", "stats", "jobs").err
-    assert "there is a topic t already" in quorate("queue", "create", "t").err
+    assert "topic t already exists" in quorate("queue", "create", "t").err
     assert "not a queue" in quorate("queue", "work", "t", "--", "true").err
     assert "created" in quorate("queue", "create", "jobs").out
-    assert "there is a queue jobs already" in quorate("queue", "create", "jobs").err
+    assert "queue jobs already exists" in quorate("queue", "create", "jobs").err
     assert "settings changed" in quorate("queue", "create", "t", "--if-not-exists").out
     broker.write(TopicPartition("dlq.t", 0), [1, 1])
     none = {"backoff": 0, "delayed": 0, "overdue": 0, "expired": 0, "full": False, "limits": []}

@@ -126,7 +126,7 @@ def test_a_transaction_that_nobody_will_end_is_found_and_aborted(
     assert cluster.replica(1).last_stable_offset == 0
     assert quorate(*command, stdin=b"y\n").code == ExitCode.OK
     assert cluster.replica(1).last_stable_offset == 3
-    assert "no transaction that hangs begins at offset 0" in quorate(*command, "--yes").err
+    assert "no hanging transaction begins at offset 0" in quorate(*command, "--yes").err
 
 
 def test_nothing_is_said_to_hang_while_a_coordinator_is_away(

@@ -111,7 +111,7 @@ def test_a_worker_ends_the_command_of_a_lost_message(broker, capsys):
         worker = QueueWorker(queue, run, pool, 1, locks)
         worker.work(lambda: bool(queue.waiting))
     assert worker.finished == {RELEASE: 1}
-    assert "so its command was ended" in capsys.readouterr().err
+    assert "so its command was terminated" in capsys.readouterr().err
 
 
 def test_a_service_outlasts_the_command_that_has_started_it():

@@ -209,7 +209,7 @@ def test_the_commands_for_users(broker: SaslBroker) -> None:
     assert {"user": "alice", "mechanisms": both, "iterations": ITERATIONS_USUAL} in listed
     made = json.loads(quorate(broker, "user", "create", "bob", "--generate", "-o", "json").out)
     assert len(made["password"]) >= 20
-    assert "a user 'bob' already" in quorate(broker, "user", "create", "bob", "--generate").err
+    assert "user 'bob' already exists" in quorate(broker, "user", "create", "bob", "--generate").err
     assert quorate(broker, "user", "passwd", "nobody", "--generate").code == 1
     assert quorate(broker, "user", "passwd", "bob").code == 2, "there is no password"
     assert quorate(broker, "user", "delete", "bob").code == 0

@@ -140,7 +140,7 @@ def test_a_staging_clone_serves_clients_and_leaves_the_objects_of_production(tmp
             ask(staging, "topic trim old --everything")
             said = ask(staging, "topic resume old --discard", code=1)
             assert "does not own its objects" in said
-            assert "the owner seems to run" in ask(staging, "cluster take-over", code=1)
+            assert "the owner seems to be running" in ask(staging, "cluster take-over", code=1)
             ask(staging, "topic delete old")
             number = newest_token()
             wait_for(lambda: newest_token() > number + 20, PATIENCE_S, "twenty more tokens")

@@ -132,7 +132,8 @@ def create(
         raise Failed("no recovery point was made, because the schemas could not be copied")
     if not made["topics"] and HIDDEN_TOPICS in made["omitted"]:
         raise Denied(
-            "no topic was saved, because this user sees none", "authenticate as a super user"
+            "no topic was saved, because this user may not describe any",
+            "authenticate as a super user",
         )
     if problems:
         is_denied = [each["kind"] for each in made["faults"]].count("hidden") == problems

@@ -63,6 +63,7 @@ def take_over(dry_run: bool, force: bool, output: str, target: Target) -> None:
     )
     if found.owner_active and not force:
         raise Failed(
-            f"the owner seems to run: it has renewed its token {age_s} s ago. If this cluster is a "
-            "clone, leave it so. Otherwise stop the other one and wait a minute, or add --force"
+            f"the owner seems to be running: it renewed its token {age_s} s ago. If this cluster "
+            "is a clone, do not take over. Otherwise stop the other cluster and wait a minute, "
+            "or add --force"
         )

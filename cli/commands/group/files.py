@@ -109,5 +109,5 @@ def _number(cells: dict[str, str], title: str, limit: int) -> int:
     text = cells[title].strip()
     found = re.fullmatch(r"([0-9]{1,19})(\.00?)?", text)
     if found is None or int(found[1]) >= limit:
-        raise ValueError(f"the {title} {text[:40]!r} is not a plain whole number from 0")
+        raise ValueError(f"the {title} {text[:40]!r} is not a plain whole number of 0 or more")
     return int(found[1])

@@ -194,5 +194,5 @@ async def _run(command: Sequence[str], held: Held, signals: list[int]) -> int:
             await trio.to_thread.run_sync(running.wait)
     if running.has_lost_lock:
         held.check()
-        raise Failed(f"{held.name} could not be renewed in time, so {command[0]} was ended")
+        raise Failed(f"{held.name} could not be renewed in time, so {command[0]} was terminated")
     return code if code >= 0 else SIGNALLED - code

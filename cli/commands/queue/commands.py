@@ -60,7 +60,7 @@ class CommandRunner:
             result = self._result(message, marker)
         where = f"message {message.record.offset} of partition {message.source.partition}"
         if result is None:
-            note(f"quorate: {where}: its lock could not be renewed, so its command was ended")
+            note(f"quorate: {where}: its lock could not be renewed, so its command was terminated")
             return RELEASE
         kind = {0: ACCEPT, REJECTED: REJECT}.get(result, RELEASE)
         if kind == ACCEPT:

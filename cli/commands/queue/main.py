@@ -98,12 +98,10 @@ async def _create(
     there = await require_queue(client)
     if name in there and dead_letter_topic in there and not if_not_exists:
         raise AlreadyExists(
-            f"there is a queue {name} already; with --if-not-exists its settings are changed"
+            f"queue {name} already exists; with --if-not-exists its settings are changed"
         )
     if name in there and not if_not_exists:
-        raise AlreadyExists(
-            f"there is a topic {name} already; with --if-not-exists it becomes a queue"
-        )
+        raise AlreadyExists(f"topic {name} already exists; with --if-not-exists it becomes a queue")
     # Set the group's settings before the topic exists, so that no worker starts with the defaults.
     await _set(client, configs.ConfigOwner(configs.GROUP, name), settings)
     if name not in there:

@@ -34,7 +34,7 @@ def cannot_start(program: str, error: OSError) -> CannotStart:
         reason = "too many processes" if error.errno == errno.EAGAIN else error.strerror
         return CannotStart(f"cannot run {program}: {reason}", temporary=True)
     reason = {
-        errno.ENOEXEC: "it is no program for this machine; a script begins with a line such as "
+        errno.ENOEXEC: "it is not a program for this machine; a script begins with a line such as "
         "#!/bin/sh, without a byte order mark",
         errno.ENOENT: "its interpreter or loader does not exist",
     }.get(error.errno or 0, error.strerror)

@@ -285,7 +285,7 @@ class RestoreScript(_Story):
             await self._check_promises()
         for record_id, value in self._promised.items():
             if not any(_has(each, record_id, value) for each in cluster.brokers.values()):
-                raise Violation("lost", f"no broker has the record {record_id} any more")
+                raise Violation("lost", f"all brokers have lost the record {record_id}")
 
     def _check_pair(self, one: SimBroker, other: SimBroker) -> None:
         """Check that two connected brokers have equal replicas, as they must if they share one

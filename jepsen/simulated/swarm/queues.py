@@ -115,7 +115,7 @@ class DrawnQueue:
                     if [each.lag for each in places.values()] == [0]:
                         break
                 if context.now_us() > due_us:
-                    raise Violation("stuck", f"{GROUP} does not get done with {TOPIC}")
+                    raise Violation("stuck", f"{GROUP} does not finish consuming {TOPIC}")
         await worker.close()
         client.close()
 

@@ -71,7 +71,9 @@ class TightRepair:
         elif failures := await failed_writes(cluster):
             findings.add("harmful-repair", f"after the loss of broker {self._lost}: {failures[0]}")
         elif not has_ended:
-            raise Violation("unsettled", "a repair without space neither ends nor says so")
+            raise Violation(
+                "unsettled", "a repair without disk space neither finishes nor reports that"
+            )
 
     def _is_over(self) -> bool:
         """Return whether no reassignment is running, and the controller reports being stuck exactly

@@ -42,7 +42,7 @@ def create_acls(image: MetadataImage, acls: Sequence[Acl]) -> Decision[list[Meta
             _check(image, acl)
             if acl not in image.acls and acl not in added:
                 if len(image.acls) + len(added) >= ACLS_MAX:
-                    fault = f"a cluster has at most {ACLS_MAX} ACLs: use prefixes"
+                    fault = f"a cluster can have at most {ACLS_MAX} ACLs: use prefixes"
                     raise MetadataError(ErrorCode.INVALID_REQUEST, fault)
                 added[acl] = None
         except MetadataError as error:

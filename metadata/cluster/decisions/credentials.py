@@ -51,7 +51,7 @@ def alter_credentials(
             text = f"user {user[:80]!r} has no credential for {title}"
             raise MetadataError(ErrorCode.RESOURCE_NOT_FOUND, text)
     if added and len(image.credentials) + added > CREDENTIALS_MAX:
-        raise _unacceptable(f"a cluster has at most {CREDENTIALS_MAX} credentials")
+        raise _unacceptable(f"a cluster can have at most {CREDENTIALS_MAX} credentials")
     records = tuple(
         [ScramCredentialSet(user, int(number), made) for number, made in changes.items()]
     )
@@ -60,10 +60,11 @@ def alter_credentials(
 
 def _check(user: str, credential: ScramCredential) -> None:
     if not 0 < len(user) <= NAME_CHARACTERS_MAX or "\0" in user:
-        raise _unacceptable(f"a user's name has 1 to {NAME_CHARACTERS_MAX} characters")
+        raise _unacceptable(f"a user's name must have 1 to {NAME_CHARACTERS_MAX} characters")
     if not ITERATIONS_MIN <= credential.iterations <= ITERATIONS_MAX:
         raise _unacceptable(
-            f"{credential.iterations} iterations, allowed are {ITERATIONS_MIN} to {ITERATIONS_MAX}"
+            f"{credential.iterations} iterations, but the valid range is "
+            f"{ITERATIONS_MIN} to {ITERATIONS_MAX}"
         )
 
 

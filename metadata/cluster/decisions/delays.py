@@ -82,7 +82,7 @@ def _check_no_circle(image: MetadataImage, name: str, configs: Mapping[str, str]
     while (target := target_of(image, configs)) is not None:
         path.append(target.name)
         if target.name == name:
-            raise _invalid(f"records would go in a circle: {' -> '.join(path)[:1000]}")
+            raise _invalid(f"delay topics would form a cycle: {' -> '.join(path)[:1000]}")
         configs = image.topic_config(target.name)
 
 

@@ -70,7 +70,8 @@ def alter_quotas(
     if added and len(image.quotas) + added > QUOTAS_MAX:
         raise MetadataError(
             ErrorCode.POLICY_VIOLATION,
-            f"a cluster has at most {QUOTAS_MAX} quotas: set defaults instead of many single ones",
+            f"a cluster can have at most {QUOTAS_MAX} quotas: "
+            "set defaults instead of many individual ones",
         )
     records = tuple([QuotaSet(entity, key, value) for key, value in sorted(changed.items())])
     return Decision(() if validate_only else records, entity)

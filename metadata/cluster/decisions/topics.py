@@ -478,7 +478,8 @@ def _number(given: int, default: int, code: ErrorCode, what: str) -> int:
 def _check_width(width: int, code: ErrorCode) -> None:
     if not 1 <= width <= REPLICATION_FACTOR_MAX:
         raise MetadataError(
-            code, f"{width} replicas per partition, allowed are 1 to {REPLICATION_FACTOR_MAX}"
+            code,
+            f"{width} replicas per partition, but the valid range is 1 to {REPLICATION_FACTOR_MAX}",
         )
 
 

@@ -263,7 +263,7 @@ class _Draft:
             raise ImageError(f"the topic has only {len(partitions)} partitions: {record}")
         present = partitions[record.partition]
         if present.assignment_epoch != record.assignment_epoch:
-            raise ImageError(f"the assignment is another one, {present}: {record}")
+            raise ImageError(f"the current assignment is different, {present}: {record}")
         partitions[record.partition] = replace(
             present, former=record.former, settled_term=record.settled_term
         )

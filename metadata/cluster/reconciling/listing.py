@@ -49,7 +49,7 @@ class ListedOperation(NamedTuple):
         why = self.fields()["problem"]
         if self.topic:
             return f"{self.topic}-{self.partition} cannot move: {why}"
-        return f"`broker {command_of(self.kind)} {self.broker_id}` cannot end: {why}"
+        return f"`broker {command_of(self.kind)} {self.broker_id}` cannot finish: {why}"
 
     def fields(self) -> dict[str, Any]:
         """Return the row's fields as release 0.4.0 expects them, with the problem as a sentence."""

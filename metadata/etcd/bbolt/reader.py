@@ -43,7 +43,7 @@ class DatabaseReader:
         self._file = file
         end = HEAD.size + META.size
         if not is_database(file) or len(file) < end + CHECKSUM.size:
-            raise ValueError("it is not a database of bbolt")
+            raise ValueError("it is not a bbolt database")
         meta = file[HEAD.size : end]
         _, version, self._page_bytes, _, root, _, pages, _ = META.unpack(meta)
         if CHECKSUM.unpack_from(file, end)[0] != checksum(meta):

@@ -83,7 +83,7 @@ class JavaPattern:
         try:
             self._compiled = regex.compile(_Translator(text).translate(), regex.VERSION1)
         except (regex.error, RecursionError) as error:
-            raise ValueError(getattr(error, "msg", "it is nested too deep")) from error
+            raise ValueError(getattr(error, "msg", "it is nested too deeply")) from error
 
     def matches(self, text: str) -> bool:
         """Return whether the pattern matches the whole text."""
@@ -218,7 +218,7 @@ class _Translator:
             else:
                 low = self._character()
                 operands[-1] += self._range(low, self._character() if self._take(_RANGE) else low)
-        raise ValueError("a class has no end")
+        raise ValueError("a character class is not closed")
 
     def _named(self) -> str:
         """Read a class such as `\\d` or `\\p{Lu}`, if one follows."""

@@ -134,9 +134,7 @@ class Auth:
         if not change.user:
             raise AuthRefused("a user needs a name", AuthErrorReason.NO_USER)
         if change.user in self.users:
-            raise AuthRefused(
-                f"there is a user {change.user!r} already", AuthErrorReason.USER_EXISTS
-            )
+            raise AuthRefused(f"user {change.user!r} already exists", AuthErrorReason.USER_EXISTS)
         self.set_user(change.user, StoreAccount(change.password, self.changes + 1))
 
     def _remove_user(self, change: ChangeAuth) -> None:
@@ -175,9 +173,7 @@ class Auth:
         if not change.role:
             raise AuthRefused("a role needs a name", AuthErrorReason.EMPTY_ROLE)
         if change.role in self.roles:
-            raise AuthRefused(
-                f"there is a role {change.role!r} already", AuthErrorReason.ROLE_EXISTS
-            )
+            raise AuthRefused(f"role {change.role!r} already exists", AuthErrorReason.ROLE_EXISTS)
         self.set_role(change.role, ())
 
     def _remove_role(self, change: ChangeAuth) -> None:

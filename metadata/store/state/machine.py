@@ -147,7 +147,7 @@ def checked_write(write: Any, *, forwarded: bool = False) -> tuple[tuple[int, in
     actor.
     """
     if type(write) is not bytes:
-        raise InvalidRequest("a write is bytes")
+        raise InvalidRequest("a write must be bytes")
     refuse_if_large(len(write) - WRITE_HEAD_BYTES_MAX - forwarded * ACTOR_BYTES_MAX)
     try:
         fields = decode_plain(write, items_max=WRITE_ITEMS_MAX, depth_max=WRITE_DEPTH_MAX)
@@ -416,7 +416,7 @@ class StoreMachine:
 
     def _grant(self, grant: Grant) -> None:
         if grant.lease in self.keys.leases:
-            raise LeaseExists(f"there is a lease {grant.lease} already")
+            raise LeaseExists(f"lease {grant.lease} already exists")
         self.keys.leases.grant(grant.lease, grant.ttl)
         self.keys.operations.grants += 1
         self.on_lease(grant.lease, True)

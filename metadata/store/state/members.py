@@ -46,7 +46,7 @@ class MemberList:
         if any(member.address == address for member in self.listed):
             raise InvalidRequest(f"there is already a member at {address}: remove or replace it")
         if len(self.listed) >= MEMBERS_MAX:
-            raise InvalidRequest(f"a store has at most {MEMBERS_MAX} members")
+            raise InvalidRequest(f"a store can have at most {MEMBERS_MAX} members")
         self.last += 1
         self.listed = (*self.listed, ListedMember(self.last, b"", address))
         return self.last

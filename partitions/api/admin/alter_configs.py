@@ -154,7 +154,7 @@ def _operation(config: Config) -> ConfigOperation:
     if operation is None:
         raise KafkaError(
             ErrorCode.INVALID_REQUEST,
-            f"{config.name}: config_operation {config.config_operation} is none of set (0), "
+            f"{config.name}: config_operation {config.config_operation} is not one of set (0), "
             "delete (1), append (2) and subtract (3)",
         )
     return operation

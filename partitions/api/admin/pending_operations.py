@@ -39,7 +39,7 @@ def alter(
     the work is done."""
     services.access.require(context, Operation.ALTER, CLUSTER)
     if request.action not in _KINDS:
-        raise KafkaError(ErrorCode.INVALID_REQUEST, f"the action is none of {', '.join(_KINDS)}")
+        raise KafkaError(ErrorCode.INVALID_REQUEST, f"the action is not one of {', '.join(_KINDS)}")
     if request.topic and request.action != "cancel":
         raise KafkaError(ErrorCode.INVALID_REQUEST, f"{request.action} takes no topic")
     item = {

@@ -228,7 +228,7 @@ class DelayedDeliveries:
                     batch = memoryview(anew)
             batches.append(batch)
         if not batches:
-            raise KafkaError(ErrorCode.CORRUPT_MESSAGE, "the call has no whole batch")
+            raise KafkaError(ErrorCode.CORRUPT_MESSAGE, "the request has no complete batch")
         if (first.producer_epoch, first.base_sequence) == (0, 0):
             reply = partial(_reply_as_leader, replica, reply)
         last_sequence: int = replica.append_delivered(

@@ -124,7 +124,7 @@ class _Parser:
             if repeat is None:
                 items += self._items()
             elif repeated or not items:
-                raise ValueError(f"there is nothing that {repeat[0]} could repeat")
+                raise ValueError(f"{repeat[0]} has nothing to repeat")
             else:
                 items[-1] = Repetition(items[-1], *_counts(repeat))
             repeated = repeat is not None
@@ -251,7 +251,9 @@ def _counts(repeat: re.Match[str]) -> tuple[int, int | None]:
         return _OPERATORS[operator]
     low, high = int(least[:9]), int((most or least)[:9])
     if not low <= high <= REPETITIONS_MAX:
-        raise ValueError(f"{repeat[0][:80]} is no range of at most {REPETITIONS_MAX} repetitions")
+        raise ValueError(
+            f"{repeat[0][:80]} is not a range of at most {REPETITIONS_MAX} repetitions"
+        )
     return low, None if comma and not most else high
 
 

@@ -78,7 +78,7 @@ def _entity(components: Iterable[altering.EntityData]) -> QuotaEntity:
 def _position(entity_type: str, unknown: ErrorCode = ErrorCode.INVALID_REQUEST) -> int:
     at = ENTITY_TYPES.get(entity_type)
     if at is None:
-        text = f"entity_type {entity_type[:80]!r} is none of {', '.join(ENTITY_TYPES)}"
+        text = f"entity_type {entity_type[:80]!r} is not one of {', '.join(ENTITY_TYPES)}"
         raise KafkaError(unknown, text)
     return at
 
@@ -119,7 +119,7 @@ def _filter(components: Iterable[describing.ComponentData]) -> dict[int, str | N
             raise _invalid(f"components: {component.entity_type} is listed twice")
         kind, match = component.match_type, component.match
         if kind not in (EXACT, DEFAULT, ANY):
-            raise _invalid(f"match_type {kind} is none of exact (0), default (1) and any (2)")
+            raise _invalid(f"match_type {kind} is not one of exact (0), default (1) and any (2)")
         if (kind == EXACT) != bool(match):
             raise _invalid("match: match_type 0 requires a name, and the other types take none")
         wanted[at] = {EXACT: match, DEFAULT: "", ANY: None}[kind]

@@ -48,7 +48,7 @@ async def authenticate(
         if reply is None:
             return response.session_lifetime
         message = reply
-    raise refused(f"the authentication does not end after {MESSAGES_MAX} messages")
+    raise refused(f"the authentication is not complete after {MESSAGES_MAX} messages")
 
 
 def _reply(exchange: Exchange, message: bytes) -> bytes | None:
@@ -97,7 +97,7 @@ class Password(NamedTuple):
         try:
             yield from scram.authenticate(BY_TITLE[self.mechanism], self.user, self.password, nonce)
         except scram.FalseServer as error:
-            raise refused(f"this may be a false server, because {error}") from error
+            raise refused(f"this server may be an impostor, because {error}") from error
 
 
 class Bearer:

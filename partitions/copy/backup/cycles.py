@@ -147,10 +147,12 @@ class BackupCycles:
         # Files are not condemned one by one: those of the base stay as long as the base does.
         has_old_files = any(layout.number_of(f.key) != self.number for f in point.files.values())
         if (self.key if has_old_files else key) < decided.oldest_point:
-            raise Outdated("a prune has overtaken this cycle")
+            raise Outdated("a concurrent prune has invalidated this backup cycle")
         for topic, partition, copy, span in point.partitions():
             if span.start < span.end and decided.condemns(partition, copy.generation, span.start):
-                raise Outdated(f"a prune has condemned records of {topic.name} during this cycle")
+                raise Outdated(
+                    f"a prune marked records of {topic.name} for deletion during this cycle"
+                )
 
     async def hand_over(self) -> bool:
         """Make all writers continue from the full copy that this writer has just published.

@@ -222,7 +222,7 @@ class BackupRestore:
                 return
         for finding in self.comparison.findings:
             if finding[:2] == (CopySubject.PARTITION, CopyVerdict.BEHIND):
-                raise CopyUnavailable(f"{finding.text}: the same command goes on")
+                raise CopyUnavailable(f"{finding.text}: repeat the command to resume")
         for text in self.comparison.differences:
             self.target.differs(text)
 

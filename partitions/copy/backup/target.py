@@ -169,7 +169,7 @@ class BackupTarget:
             return lowest
         self._audited, missing = await audit(self._repository, cycles.point)
         if missing and cycles.key < (await DecisionLog(self._repository).read()).oldest_point:
-            raise Outdated("a prune has overtaken this cycle")
+            raise Outdated("a concurrent prune has invalidated this backup cycle")
         for topic, topic_partition, copy, _ in cycles.point.partitions() if missing else ():
             if (
                 (lost := missing.get(topic_partition))

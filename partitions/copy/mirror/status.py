@@ -338,7 +338,7 @@ def _why_stopped(
     if source.cluster_id != copy_state.cluster_id:
         return f"it is the mirror of cluster {copy_state.cluster_id}, not of {source.cluster_id}"
     if topic is None:
-        return "the source has no such topic any more, or this user may not see it"
+        return "the source no longer has this topic, or this user may not see it"
     return (
         None if topic.id == copy_state.topic_id else "the source's topic was deleted and made anew"
     )

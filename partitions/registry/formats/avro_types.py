@@ -152,7 +152,7 @@ class AvroSchemaReader:
             self._check_names(new.symbols, where)
             _check_distinct(new.symbols, f"{where} has the symbol")
             if new.source.get("default") not in [None, *new.symbols]:
-                raise InvalidSchema(f"{where} has a default that is none of its symbols.")
+                raise InvalidSchema(f"{where} has a default that is not one of its symbols.")
         else:
             new.size = _required(new.source, "size", int, where)
             if isinstance(new.size, bool) or not 0 <= new.size < 2**31:

@@ -46,7 +46,7 @@ def check(
     necessary.
     """
     if level not in LEVELS:
-        raise ValueError(f"{level} is not a level of compatibility.")
+        raise ValueError(f"{level} is not a compatibility level.")
     if level == "NONE":
         return []
     budget = Budget("The check of compatibility")

@@ -79,7 +79,9 @@ class Builder:
             while (last := next(reversed(chain)).parts[0]).kind == "ref":
                 self._budget.step()
                 if last in chain:
-                    raise InvalidSchema(f"The $ref at {brief(node.pointer)} leads only to itself.")
+                    raise InvalidSchema(
+                        f"The $ref at {brief(node.pointer)} is a circular reference."
+                    )
                 chain[last] = None
             for link in chain:
                 link.parts[0] = last
@@ -110,7 +112,7 @@ class Builder:
             return JsonSchemaNode("any" if source else "nothing", pointer)
         if not isinstance(source, dict):
             raise InvalidSchema(
-                f"What is at {brief(pointer)} is no schema: not an object or boolean."
+                f"The value at {brief(pointer)} is not a schema: it must be an object or a boolean."
             )
         if id(source) not in self._nodes:
             if enters:

@@ -94,7 +94,7 @@ def parse(
     """
     references = references or {}
     if schema_type not in TYPES:
-        raise InvalidSchema(f"The type {brief(schema_type)} is none of {', '.join(TYPES)}.")
+        raise InvalidSchema(f"The type {brief(schema_type)} is not one of {', '.join(TYPES)}.")
     key = (schema_type, text, tuple(references.items()), stored)
     if schema := _cache.get(key):
         return schema

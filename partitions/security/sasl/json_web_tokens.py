@@ -172,7 +172,7 @@ def check_token(token: bytes, keys: IssuerKeys, rules: TokenRules, wall_ms: int)
         raise SaslFailed(f"the token is invalid: {_reason(error)}") from None
     user = claims[rules.user_claim]
     if not isinstance(user, str):
-        raise SaslFailed(f"the token is invalid: {rules.user_claim} is not a text")
+        raise SaslFailed(f"the token is invalid: {rules.user_claim} is not a string")
     missing = rules.scopes - _scopes(claims.get(rules.scope_claim))
     if missing:
         raise SaslFailed(f"the token lacks the scope {min(missing)}", user)

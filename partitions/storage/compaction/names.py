@@ -38,4 +38,4 @@ def check_segments(segments: Sequence[CompactedSegment], end: int) -> None:
             or not 0 < segment.end - segment.base <= SPAN_MAX
             or not 0 <= segment.size <= 2 * SEGMENT_BYTES_MAX
         ):
-            raise ValueError(f"{segment.name!r} is no compacted file up to offset {after}")
+            raise ValueError(f"{segment.name!r} is not a compacted file up to offset {after}")

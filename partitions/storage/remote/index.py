@@ -62,7 +62,7 @@ class RemoteIndex:
 
     def __init__(self, segment: RemoteSegment, data: bytes) -> None:
         if len(data) < _HEAD.size or not data.startswith(_MAGIC):
-            raise ValueError("it is no index, or one of a later release")
+            raise ValueError("it is not an index, or a later release wrote it")
         _, base, end, size, points, epochs, aborted = _HEAD.unpack_from(data)
         if (base, end, size) != (segment.base, segment.end, segment.size):
             raise ValueError(f"it is the index of another segment, of offsets {base} to {end - 1}")

@@ -403,5 +403,5 @@ def _required(at: TopicPartition, move: Move | ClientError | None) -> Move:
     if isinstance(move, Move):
         return move
     if move.code is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
-        raise NotFound(f"{at.topic} has no partition {at.partition} any more")
+        raise NotFound(f"{at.topic} no longer has partition {at.partition}")
     raise offsets_failure(at, move)

@@ -65,7 +65,7 @@ async def require_all_topics_visible(client: Client, listed: Container[str]) -> 
         if isinstance(why, Denied):  # others are just being created or deleted
             raise Denied(
                 f"the brokers have topics that you may not describe, such as {unlisted[0]}",
-                "this takes the permission DESCRIBE on all topics",
+                "this needs the permission DESCRIBE on all topics",
             )
 
 

@@ -141,7 +141,7 @@ class Positions(NamedTuple):
     def required(self) -> dict[TopicPartition, int]:
         """Return the offsets of all partitions, or raise the first failure."""
         for partition in self.gone:
-            raise NotFound(f"{partition[0]} has no partition {partition[1]} any more")
+            raise NotFound(f"{partition[0]} no longer has partition {partition[1]}")
         for failed in self.failures.values():
             raise failed
         return self.offsets

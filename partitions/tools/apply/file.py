@@ -283,5 +283,5 @@ def _ordered(
     try:
         return [named[name] for name in TopologicalSorter(graph).static_order()]
     except CycleError as error:
-        root.refuse(section, f"they form a circle: {' <- '.join(error.args[1])[:1000]}")
+        root.refuse(section, f"they form a cycle: {' <- '.join(error.args[1])[:1000]}")
         return []

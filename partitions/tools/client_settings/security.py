@@ -67,7 +67,7 @@ def _one_of(given: Mapping[str, str], name: str, values: tuple[str, ...]) -> str
     default."""
     value = given.get(name, values[0]).lower()
     if value not in values:
-        raise _wrong(name, f"{given[name]!r} is none of {', '.join(values)}")
+        raise _wrong(name, f"{given[name]!r} is not one of {', '.join(values)}")
     return value
 
 
@@ -215,7 +215,7 @@ def _bearer(given: Mapping[str, str], timeout_s: float) -> Authenticator:
 def _token_url(given: Mapping[str, str]) -> str:
     url = _needed(given, TOKEN_URL, "the method oidc")
     if not url.lower().startswith(("https://", "http://")):
-        raise _wrong(TOKEN_URL, "it is no URL of HTTPS or HTTP")
+        raise _wrong(TOKEN_URL, "it is not an HTTPS or HTTP URL")
     return url
 
 

@@ -39,7 +39,9 @@ class TableOptions:
         choices = {"key_format": FORMATS, "value_format": FORMATS, "errors": ON_ERRORS}
         for name, allowed in choices.items():
             if getattr(self, name) not in allowed:
-                raise Invalid(f"{name} is one of {', '.join(allowed)}, not {getattr(self, name)!r}")
+                raise Invalid(
+                    f"{name} must be one of {', '.join(allowed)}, not {getattr(self, name)!r}"
+                )
         if self.until_ms is not None and (self.since_ms or 0) > self.until_ms:
             raise Invalid("`since` is after `until`")
         if self.lateness_ms is not None and (self.until_ms is None or self.lateness_ms < 0):

@@ -207,7 +207,7 @@ class Identities:
             assert self._engine is not None
             self._accusers[node] = theirs.incarnation, self._engine.reactor.now_us()
             raise PeerFault(
-                f"a process of node {node} takes this directory for stale, but is not the "
+                f"a process of node {node} considers this directory stale, but is not the "
                 f"node {node} that is known here: a copy of the cluster has run beside the "
                 "original. Stop the copy, and keep the directories of the original"
             )
@@ -252,7 +252,7 @@ class Identities:
         )
         if is_left_behind:
             reason += (
-                ". The two cannot be joined any more. If that side was started by mistake, stop "
+                ". The two can no longer be merged. If that side was started by mistake, stop "
                 "it. If it is to stay, with the writes that it has acknowledged, this directory "
                 f"counts as a lost disk. {self._cure}. A restore cannot join the two histories "
                 "either: before one, put the snapshots of all nodes in place again, which gives up "

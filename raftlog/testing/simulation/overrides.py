@@ -72,7 +72,9 @@ def _checked(options: SimOptions) -> SimOptions:
     known = ALL_FAULTS
     unknown = [fault for fault in options.faults if fault not in known]
     if unknown:
-        raise ValueError(f"there is no fault {unknown[0]!r}; known are {', '.join(known)}")
+        raise ValueError(
+            f"there is no fault {unknown[0]!r}; the known faults are {', '.join(known)}"
+        )
     if options.nodes < 1 or options.clients < 1 or options.writes_per_s < 1:
         raise ValueError("nodes, clients and writes-per-s must be at least 1")
     options.timing.validated()
@@ -136,6 +138,6 @@ def _value(old: Any, text: str) -> Any:
     for item in items:
         name, _, number = item.partition("=")
         if name not in known:
-            raise ValueError(f"{name!r} is none of {', '.join(known)}")
+            raise ValueError(f"{name!r} is not one of {', '.join(known)}")
         known[name] = _value(known[name], number)
     return type(old)(**known)

@@ -45,7 +45,7 @@ class SweepProgress:
                 setattr(self.summary, name, Counter(kept[name]))
         except (OSError, ValueError, KeyError, TypeError) as error:
             raise Misconfigured(
-                f"{self._path} has no sweep that can be continued: {error}"
+                f"{self._path} has no sweep that can be resumed: {error}"
             ) from error
         if sweep != self._sweep:
             raise Misconfigured(

@@ -34,7 +34,7 @@ def client(simulated):
         ("--throughput 0", "at least 0.01"),
         ("--payload-file /dev/null", "no line to send"),
         ("--producer-props acks=1 linger.ms=0", "with -X"),
-        ("--html /dev/null/x/page.html", "no directory"),
+        ("--html /dev/null/x/page.html", "not a directory"),
         ("--against-profile none", "the second cluster has no address"),
     ],
 )

@@ -124,7 +124,7 @@ def test_only_an_outage_of_the_provider_is_retried(provider, status, body, error
     [
         ({"method": "default"}, "set it to oidc"),
         ({"client.secret": ""}, "client.secret: client_credentials needs it"),
-        ({"token.endpoint.url": "id.example"}, "no URL"),
+        ({"token.endpoint.url": "id.example"}, "not an HTTPS or HTTP URL"),
         ({"extensions": "x"}, "not a list of name=value"),
         ({"grant.type": GRANTS[1], "assertion.private.key.pem": "x"}, "no assertion can be signed"),
     ],

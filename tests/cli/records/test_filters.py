@@ -70,7 +70,7 @@ def test_no_value_is_too_odd_for_a_condition() -> None:
 
 @pytest.mark.parametrize("text", ["status", "=1", "a..b=1", "a" * 1000 + "=1"])
 def test_a_wrong_condition_gets_a_sentence(text: str) -> None:
-    with pytest.raises(InvalidPattern, match=r"no condition|at most"):
+    with pytest.raises(InvalidPattern, match=r"not a condition|at most"):
         RecordFilter(fields=[text])
 
 

@@ -67,7 +67,7 @@ def test_two_threads_read_long_results_at_once(monkeypatch):
 
 def test_a_library_that_hangs_is_ended(apart: SubprocessClient) -> None:
     assert apart.invoke("say", 1) == 1
-    with pytest.raises(Unknown, match="has ended"):
+    with pytest.raises(Unknown, match="has exited"):
         apart.invoke("hang", None)
 
 

@@ -65,7 +65,7 @@ def test_a_broker_that_ends_itself_fails_the_run(monkeypatch: pytest.MonkeyPatch
         simulate(SimulationPlan("queue", "operator", seed)).verdict.anomalies
         for seed in range(TRIES)
     )
-    assert any("has ended itself" in str(anomalies) for anomalies in found)
+    assert any("has exited" in str(anomalies) for anomalies in found)
 
 
 @pytest.mark.parametrize(("replicas", "expected"), [(2, False), (3, True)])

@@ -31,8 +31,8 @@ def logged(tmp_path, *names: str) -> dict[str, str]:
     [
         ({}, "Give the command that starts a node"),
         ({"bootstrap": "a.invalid"}, "The option bootstrap"),
-        ({**RUNNING, "pause": "x"}, "pause and resume need each other"),
-        ({**RUNNING, "heal": "x"}, "fault and heal need each other"),
+        ({**RUNNING, "pause": "x"}, "pause and resume must be given together"),
+        ({**RUNNING, "heal": "x"}, "fault and heal must be given together"),
         ({**RUNNING, "kill": "x"}, "need start"),
         ({**RUNNING, "start": "x"}, "start needs stop"),
         ({"start": "x", "kill": "x"}, "need stop"),

@@ -236,5 +236,5 @@ def test_limits_may_be_any_numbers(tmp_path: Path) -> None:
 @pytest.mark.parametrize("name", ["timeout", "membership_timeout", "lock_timeout"])
 def test_a_wrong_option_of_tooz_is_refused_before_the_start(name: str) -> None:
     for wrong in ("0", "-1", "nan", "inf", "soon"):
-        with pytest.raises(tooz.ToozError, match=f"^{name} is a number"):
+        with pytest.raises(tooz.ToozError, match=f"^{name} must be a number"):
             Driver(b"me", urlsplit(f"quorate://{address()}"), {name: [wrong]})

@@ -69,7 +69,7 @@ def test_a_ttl_is_any_whole_number(member):
     with blocking.connect(member) as store:
         with store.lease(30.0) as lease, store.lock("a", ttl=30.0), store.elect("b", ttl=30.0):
             assert store.keep_alive(store.grant(30.0)) <= lease.ttl == 30
-        with pytest.raises(metadata.InvalidRequest, match=r"ttl is a whole number of seconds"):
+        with pytest.raises(metadata.InvalidRequest, match=r"ttl must be a whole number of seconds"):
             store.grant(2.5)
 
 

@@ -199,7 +199,7 @@ def test_a_client_cannot_name_an_actor_or_store_a_password() -> None:
     with pytest.raises(InvalidRequest):
         checked_write(with_actor(encode_write(1, 1, 1, Put(b"a", b"")), MEMBER))
     for password in (b"plain words", b"$2a$31$" + b"a" * 53):
-        with pytest.raises(InvalidRequest, match="not a hash") as refused:
+        with pytest.raises(InvalidRequest, match="not a bcrypt hash") as refused:
             checked_write(encode_write(1, 1, 1, ChangeAuth(changes.ADD_USER, "a", "", password)))
         assert "plain" not in str(refused.value)
 

@@ -140,7 +140,7 @@ def test_a_stop_outlasts_the_process_and_ends_with_the_copy():
 def test_a_source_that_was_made_anew_is_only_left_by_force():
     pair = Pair()
     pair.run(topics.delete(pair.old, "t"))
-    assert "no such topic" in pair.status()[0].reason
+    assert "no longer has this topic" in pair.status()[0].reason
     pair.run(pair.mirror.cycle())
     assert pair.mirror.progress.stopped_topics == 1
     pair.run(pair.topic("t"))

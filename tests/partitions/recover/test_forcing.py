@@ -126,7 +126,7 @@ def test_what_cannot_be_forced_is_said() -> None:
     refused("offline.*bad sector", offline="bad sector")
     refused("not a voter", configuration=Configuration(others))
     refused("only voter already", configuration=Configuration((here.properties.replica,)))
-    refused("no space", hard_state=HardState(MAX_TERM - TERM_JUMP, None))
+    refused("too high", hard_state=HardState(MAX_TERM - TERM_JUMP, None))
     learner = copy._replace(configuration=Configuration(others, (), (here.properties.replica,)))
     plan = recover.plan(here.properties, [learner], (), accept_worse=True, digits=DIGITS)
     assert plan.properties.abandoned == tuple(sorted(others))
@@ -138,7 +138,7 @@ def test_terms_leave_space() -> None:
     assert forced_term(3, 2) == 3 + TERM_JUMP
     assert forced_term(2, 3) == 3 + TERM_JUMP
     assert forced_term(MAX_TERM - 2 * TERM_JUMP, 0) == MAX_TERM - TERM_JUMP
-    with pytest.raises(Misconfigured, match="no space"):
+    with pytest.raises(Misconfigured, match="too high"):
         forced_term(MAX_TERM - 2 * TERM_JUMP + 1, 0)
 
 

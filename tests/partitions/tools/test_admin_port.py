@@ -49,7 +49,7 @@ def test_the_deadline_is_for_all_reads_of_the_head_together() -> None:
 
 @pytest.mark.parametrize("sent", [b"", b"\0\0garbage", HEAD[:-2] + b"A: b\r\n" * 200])
 def test_what_is_not_http_is_a_connection_error(sent: bytes) -> None:
-    with pytest.raises(ConnectionError, match="does not respond in HTTP"):
+    with pytest.raises(ConnectionError, match="is not HTTP"):
         get(sent)
 
 

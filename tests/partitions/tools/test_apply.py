@@ -93,7 +93,7 @@ def test_it_changes_only_what_the_file_names(apply, broker, quorate):
         ("[queues.first]", "queues.first: the topic first collides with that of topics.first"),
         ("[queues.a]\nbackoff = 10", "queues.a.backoff: a duration needs its unit"),
         ("[rooms.a]", "rooms.a.target: it is missing"),
-        ("[rooms.a]\ntarget = 'a'", "rooms: they form a circle"),
+        ("[rooms.a]\ntarget = 'a'", "rooms: they form a cycle"),
         ("[rooms.a]\ntarget = 'gone'", "rooms.a: no such topic"),
         ("[rooms.a]\ntarget = '__consumer_offsets'", "rooms.a.target: __consumer_offsets is an"),
         ("[rooms.t]\ntarget = 'first'", "rooms.t: the topic exists, and is not a delay topic"),

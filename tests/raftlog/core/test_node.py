@@ -162,7 +162,7 @@ class TestTerms:
 
     def test_terms_run_out_loudly_and_never_wrap(self) -> None:
         world = follower([1], term=MAX_TERM)
-        with pytest.raises(RaftError, match="used up"):
+        with pytest.raises(RaftError, match="run out of terms"):
             world["A"].campaign(0)
         assert world["A"].deadline is None
         world["A"].tick(10**9)

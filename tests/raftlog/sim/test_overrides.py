@@ -48,7 +48,7 @@ def test_every_difference_is_said(seed: int) -> None:
         (["--faults", "crash,meteor"], "there is no fault 'meteor'"),
         (["--nodes", "few"], "--nodes few: "),
         (["--nodes", "0"], "at least 1"),
-        (["--timing", "pulse_us=1"], "'pulse_us' is none of heartbeat_us"),
+        (["--timing", "pulse_us=1"], "'pulse_us' is not one of heartbeat_us"),
         (["--timing", "heartbeat_us=999999999"], "heartbeat_us < election_min_us"),
     ],
 )

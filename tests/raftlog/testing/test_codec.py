@@ -151,7 +151,7 @@ def test_an_entry_from_a_later_term_than_its_leader_is_refused() -> None:
 
 
 def test_values_that_do_not_fit_are_the_callers_fault() -> None:
-    with pytest.raises(ValueError, match="does not fit"):
+    with pytest.raises(ValueError, match="cannot be encoded"):
         encode(1, Heartbeat(-1, 0, 0))
 
 

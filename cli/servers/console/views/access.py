@@ -58,7 +58,7 @@ async def create_user(visit: Visit) -> Done:
     name = forms.required(visit, "name", "the user a name")
     password = forms.required(visit, "password", "a password")
     if name in await users.credentials(visit.client):
-        raise ViewRefused(f"There is a user {name} already.", 409)
+        raise ViewRefused(f"User {name} already exists.", 409)
     wanted = {each.title: ITERATIONS_USUAL for each in ScramMechanism}
     await users.set_password(visit.client, name, wanted, password)
     return Done(f"User {name} is created.", url("/users"))
@@ -140,7 +140,7 @@ async def delete_acl(visit: Visit) -> Done:
     """Remove exactly one ACL."""
     acl = _acl(visit)
     if not await acls.remove(visit.client, acl.principal, [AclFilter(*acl)]):
-        raise ViewRefused(f"{acl.principal} has no such ACL any more.", 404)
+        raise ViewRefused(f"{acl.principal} no longer has this ACL.", 404)
     return Done(f"The ACL for {acl.principal} is deleted.", url("/rules"))
 
 

@@ -76,7 +76,7 @@ async def abort(visit: Visit, name: str) -> Done:
         for error in found.values():
             raise error
     if not isinstance(found, DescribedTransaction) or found.state != transactions.ONGOING:
-        raise ViewRefused(f"{name} has no transaction to abort any more.", 409)
+        raise ViewRefused(f"{name} no longer has a transaction to abort.", 409)
     await transactions.fence_producer(visit.client, found)
     return Done(f"The transaction of {name} is aborted.", url("/transactions"))
 

@@ -114,7 +114,7 @@ async def cancel(visit: Visit, topic: str) -> Done:
     delay_topic, partition, offset = await _named_record(visit)
     if not await cancel_offsets(visit.client, delay_topic, partition, [offset]):
         raise ViewRefused(
-            f"It is too late: the record at offset {offset} does not wait any more.", 409
+            f"It is too late: the record at offset {offset} is no longer waiting.", 409
         )
     return Done("The record is cancelled, and never arrives.", url("/topics/{}/delayed", topic))
 
@@ -156,7 +156,7 @@ async def drop(visit: Visit, topic: str) -> Done:
     delay_topic, partition, offset = await _named_record(visit)
     (row,) = await refused_records.drop(visit.client, delay_topic, partition, [offset])
     if row["outcome"] != refused_records.DROPPED:
-        raise ViewRefused(f"The record at offset {offset} is not kept any more.", 409)
+        raise ViewRefused(f"The record at offset {offset} is no longer kept.", 409)
     return Done("The record is dropped, and never arrives.", url("/topics/{}/delayed", topic))
 
 

@@ -171,7 +171,7 @@ class RecordSearch:
         if not (lateness := self.visit.text("lateness").strip()):
             return {number: self._end(number) for number in numbers}
         if self.wanted.until_ms is None:
-            raise ViewRefused("A lateness needs an end time.", 400)
+            raise ViewRefused("To allow for late records, give an end time.", 400)
         stop_ms = min(self.wanted.until_ms + forms.duration(lateness), 2**63 - 1)
         found = _offsets(await self._at(numbers, stop_ms))
         return {n: self._end(n) if at < 0 else min(at, self._end(n)) for n, at in found.items()}

@@ -132,7 +132,7 @@ class DelayRequest:
             if reactor.now_us() >= due_us:
                 raise KafkaError(
                     ErrorCode.REQUEST_TIMED_OUT,
-                    f"{left} of the records are on their way, and the target topic has not "
+                    f"{left} of the records are in flight, and the target topic has not "
                     "confirmed or refused them yet: try again later",
                 )
             await self.pause(_LOOK_AGAIN_US)

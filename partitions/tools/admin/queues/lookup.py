@@ -112,7 +112,7 @@ async def find_queue(client: Client, name: str) -> ShareQueue:
             queues = [each for each in await all_queues(client, topics) if each.topic == topic]
         if len(queues) > 1:
             names = ", ".join(each.name for each in queues)
-            raise Invalid(f"several groups work on {topic}: name one of {names}")
+            raise Invalid(f"several groups consume {topic}: name one of {names}")
         if queues:
             return queues[0]
         dead_letter_topic = PREFIX + topic

@@ -121,7 +121,7 @@ class Origins:
             # A record that is newer than its dead letter cannot be the original: the topic must
             # have been deleted and created again.
             if message is None or message.timestamp > dead_letter.timestamp:
-                raise Stays(f"it has no copy, and its message cannot be found in {topic} any more")
+                raise Stays(f"it has no copy, and its message can no longer be found in {topic}")
         return Return(
             dead_letter.offset, topic_partition, message._replace(offset=-1, timestamp=-1)
         )

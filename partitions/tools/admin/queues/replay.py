@@ -197,7 +197,7 @@ class Replay:
                 if len(postponed) == POSTPONED_MAX:
                     raise Failed(
                         f"the dead letter at offset {intent.dead_letters[0]} of partition "
-                        f"{source.partition} holds up the others: {reason}",
+                        f"{source.partition} blocks the others: {reason}",
                         "fix that cause, or discard the dead letter with `quorate topic trim`",
                     ) from None
                 postponed.append(intent)
@@ -256,7 +256,7 @@ class Replay:
                 self._client, topic_partition, intent.producer_id
             )
         except ClientError as error:
-            raise OutOfReach(f"{topic_partition.topic} cannot be asked: {told(error)}") from None
+            raise OutOfReach(f"{topic_partition.topic} cannot be queried: {told(error)}") from None
         return last >= intent.sequence
 
     async def _go_through(self, source: TopicPartition, unsent: Unsent) -> None:

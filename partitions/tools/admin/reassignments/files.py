@@ -64,9 +64,9 @@ def _entry(entry: Any) -> tuple[TopicAndPartition, list[int]]:
         raise ValueError("it has no topic")
     replicas, directories = entry.get("replicas"), entry.get("log_dirs")
     if not _is_id(entry.get("partition")):
-        raise ValueError("partition is not a whole number from 0")
+        raise ValueError("partition is not a whole number of 0 or more")
     if not isinstance(replicas, list) or not replicas or not all(map(_is_id, replicas)):
-        raise ValueError("replicas is not a list of brokers' ids")
+        raise ValueError("replicas is not a list of broker ids")
     if len(set(replicas)) < len(replicas):
         raise ValueError("replicas has a broker twice")
     if directories is not None and (

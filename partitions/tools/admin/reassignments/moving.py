@@ -136,7 +136,7 @@ def replacing(
     if successor not in there.nodes or not there.nodes[successor].is_live:
         raise ClusterUnavailable(
             f"broker {successor} is not running, or has only just started: `quorate cluster "
-            "status` shows when it is there"
+            "status` shows when it is up"
         )
     held = {partition: nodes for partition, nodes in there.replicas.items() if broker in nodes}
     if any(successor in nodes for nodes in held.values()):

@@ -224,7 +224,8 @@ def _checker(kind: pa.DataType, path: Path) -> Callable[[Any], Any]:
         if result is None and value is not None:
             expected = "object" if types.is_struct(kind) else settled(kind)
             raise InvalidData(
-                f"{location_of(path)} is {json_text(value)!s:.60}, which is no {expected!s:.60}."
+                f"{location_of(path)} is {json_text(value)!s:.60}, "
+                f"which is not a valid {expected!s:.60}."
             )
         return result
 

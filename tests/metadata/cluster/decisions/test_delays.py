@@ -69,8 +69,8 @@ def test_a_delay_topic_is_bound_to_an_id_until_its_target_is_named_again() -> No
     [
         ("r", {DELAY_TARGET: None}, "stays a delay topic"),
         ("r", {DELAY_TARGET: " "}, "stays a delay topic"),
-        ("r", {DELAY_TARGET: "r"}, "circle: r -> r"),
-        ("t", {DELAY_TARGET: "r"}, "circle: t -> r -> t"),
+        ("r", {DELAY_TARGET: "r"}, "cycle: r -> r"),
+        ("t", {DELAY_TARGET: "r"}, "cycle: t -> r -> t"),
         ("r", {DELAY_TARGET: "missing"}, "there is no topic missing"),
         ("r", {DELAY_TARGET: "__consumer_offsets"}, "store their state"),
         ("__consumer_offsets", {DELAY_TARGET: "t"}, "store their state"),

@@ -134,7 +134,7 @@ def test_referenced_types_stay_names_until_they_are_resolved() -> None:
         (["int", "int"], "int twice"),
         (["int", ["long"]], "union directly in a union"),
         (enum("A", "A"), "A twice"),
-        (enum("A", default="B"), "none of its symbols"),
+        (enum("A", default="B"), "not one of its symbols"),
         (fixed(-1), "invalid size"),
         ({"type": "record", "name": "R"}, 'lacks "fields"'),
         ({"type": "array"}, 'lacks "items"'),

@@ -211,8 +211,8 @@ def test_a_ref_reads_no_file_and_opens_no_connection(tmp_path: Path) -> None:
         ('{"properties": {"a": {"type": "text"}}}', "invalid at #/properties/a/type"),
         ('{"minimum": NaN}', "not finite"),
         ('{"title": "\\ud800"}', "surrogate"),
-        ('{"$ref": "#"}', "leads only to itself"),
-        ('{"$ref": "#/title", "title": "a"}', "is no schema"),
+        ('{"$ref": "#"}', "is a circular reference"),
+        ('{"$ref": "#/title", "title": "a"}', "is not a schema"),
         ('{"$ref": "#/x", "x": {"items": {"$id": 1}}}', "malformed"),
     ],
 )

@@ -69,7 +69,7 @@ def test_the_rest_of_a_step_arrives_once_after_a_trim_and_a_new_leader(monkeypat
         scene.wait(2)
     scene.run(scene.client.delete_records("r", 0, 1))
     monkeypatch.setattr(request, "DELIVERY_WAIT_US", 500_000)
-    with pytest.raises(ClientError, match="on their way"):
+    with pytest.raises(ClientError, match="in flight"):
         scene.cancel(3)
     scene.cluster.leader("r", 0).crash()
     scene.wait(4)

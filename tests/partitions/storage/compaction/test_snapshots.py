@@ -254,5 +254,5 @@ def test_a_manifest_names_only_compacted_files() -> None:
         (second, first, *rest),
         good[:-1],
     ):
-        with pytest.raises(CorruptLog, match="no compacted file"):
+        with pytest.raises(CorruptLog, match="not a compacted file"):
             decode_manifest(encode_manifest(manifest._replace(segments=segments)), "m")

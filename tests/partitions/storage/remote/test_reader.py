@@ -69,7 +69,7 @@ def flip(data, at):
         ("log", lambda data, other: flip(data, 7), "checksum of the bytes from 0"),
         ("log", lambda data, other: other, "checksum of the bytes from 0"),
         ("index", lambda data, other: None, "does not exist"),
-        ("index", lambda data, other: b"", "no index"),
+        ("index", lambda data, other: b"", "not an index"),
         ("index", lambda data, other: flip(data, len(data) - 1), "checksum"),
         ("index", lambda data, other: other, "index of another segment"),
     ],

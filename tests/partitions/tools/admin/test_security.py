@@ -121,7 +121,7 @@ def test_certificates(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("settings", "said"),
     [
-        ({"security.protocol": "tls"}, "'tls' is none of plaintext, ssl"),
+        ({"security.protocol": "tls"}, "'tls' is not one of plaintext, ssl"),
         ({"security.protocol": "ssl", "ssl.engine.location": "x"}, "cannot load it as an engine"),
         ({"security.protocol": "ssl", "ssl.sigalgs.list": "x"}, "does not know these"),
         (

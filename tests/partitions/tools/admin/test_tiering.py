@@ -330,7 +330,7 @@ def test_a_cluster_that_is_not_the_owner_discards_nothing_until_it_takes_over(
         assert result.code == ExitCode.FAILED and "In a clone, leave it so" in result.err
     for options in ([], ["--dry-run"]):
         result = quorate("cluster", "take-over", *options)
-        assert result.code == ExitCode.FAILED and "the owner seems to run" in result.err
+        assert result.code == ExitCode.FAILED and "the owner seems to be running" in result.err
     bucket.modified_ms[other] -= 60_000
     planned = ask("cluster take-over --dry-run")
     assert (planned["owner"], planned["deleted_topics"]) == (False, ["gone"])

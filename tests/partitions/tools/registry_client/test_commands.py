@@ -89,7 +89,7 @@ def test_a_dry_run_only_reads_the_versions(quorate, registry):
 
 def test_a_permanent_deletion_follows_a_soft_one(quorate, registry):
     registry.responses |= {"DELETE /subjects/s": 40404, "DELETE /subjects/s?permanent=true": [1]}
-    assert "deleted already" in quorate("schema", "delete", "s").err
+    assert "already deleted" in quorate("schema", "delete", "s").err
     assert quorate("schema", "delete", "").code == 2
     assert len(registry.requests) == 1
     assert "deleted permanently" in quorate("schema", "delete", "s", "--permanent").out

@@ -201,4 +201,4 @@ def test_half_a_surrogate_pair_fails_only_a_query_on_its_field(topics, half):
 def test_an_integer_that_its_given_type_cannot_hold_is_named(topics):
     topics.put([b'{"n":%d}' % each for each in (-128, 127, 128)])
     refusal = topics.refusal("select n from t", "--schema=t=n tinyint")
-    assert "offset 2" in refusal and "'n' is 128, which is no int8" in refusal
+    assert "offset 2" in refusal and "'n' is 128, which is not a valid int8" in refusal
