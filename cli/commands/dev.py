@@ -85,7 +85,7 @@ PORT = click.IntRange(0, 65535)
 @click.option(
     "--store",
     is_flag=True,
-    help="Also serve the brokers' key-value store, for `quorate meta` and `metadata.connect`.",
+    help="Also serve the brokers' key-value store, for `quorate meta` and `quorate.store`.",
 )
 @click.option(
     "--store-port",

@@ -112,7 +112,7 @@ MEANINGS: dict[ErrorCode, Meaning] = {
         "Restart the missing brokers. Clients retry; idempotent producers write no duplicates.",
     ),
     ErrorCode.INVALID_REQUIRED_ACKS: Meaning(
-        "`acks` is none of 0, 1 and -1 (all), or is not -1 for a transactional batch.",
+        "`acks` is not 0, 1 or -1 (all), or is not -1 for a transactional batch.",
         "Correct it.",
     ),
     ErrorCode.ILLEGAL_GENERATION: Meaning(

@@ -282,7 +282,7 @@ LISTENERS: tuple[ConfigDef, ...] = (
         Scope.BROKER,
         Parsed(_optional_address, "host:port, or empty for none"),
         "Address where this broker serves a small key-value store with locks, leases and "
-        "watches, for other programs: `quorate meta`, or `metadata.connect` in Python. The voters "
+        "watches, for other programs: `quorate meta`, or `quorate.store` in Python. The voters "
         "of the metadata quorum replicate the store, also those without this setting. Its TLS "
         "settings have the prefix `listener.name.store.`.",
         kafka=False,
