@@ -52,7 +52,6 @@ from raftlog.types import LogPosition, SnapshotMeta
 START_BYTES = 4096, 64 * 1024
 """A sidecar's START record is usually within 4 KiB of its beginning, and always within 64 KiB."""
 _UNFINISHED = (f"{MANIFEST_NAME}.", f"{RECENT_NAME}.", f"{CATALOG_NAME}.")
-_SUFFIXES = (".log", ".raft", ".producers")
 
 
 @dataclass(slots=True)
@@ -204,7 +203,7 @@ def load_log(
         _compare(segments[-1], checkpoint.position, detail)
     runs = _runs(meta, manifest, terms)
     used, recent = _recent_table(files, path, names, segments, runs, meta.position)
-    tabled = [each for each in segments if _name(f"{each.path}.producers") in names]
+    tabled = _with_tables(segments, names, manifest)
     saved = _nearest(files, tabled, recent) or _manifest_states(manifest, segments[-1])
     controls = [entry for segment in segments for entry in segment.controls()]
     states = LogStates(config)
@@ -216,7 +215,7 @@ def load_log(
     if used == FORMER_NAME:  # the next job keeps it, and not the one that was too new
         files.fs.rename(f"{path}/{used}", f"{path}/{RECENT_NAME}")
         del names[used]
-    _remove_others(files, path, names, segments, compacted)
+    _remove_others(files, path, names, segments, tabled, compacted)
     _update(catalog, rows, segments)
     unsynced = segments if target is None else segments[-1:]
     if detail is not None and not claims and _is_as_recorded(segments[-1], detail):
@@ -450,15 +449,18 @@ def _remove_others(
     path: str,
     names: Collection[str],
     segments: Sequence[Segment],
+    tabled: Sequence[Segment],
     compacted: Sequence[CompactedFile],
 ) -> None:
-    """Delete what a crash has left: files of segments that are not in the log, compacted files that
-    the manifest does not list, and unfinished replacements of files."""
-    keep = {segment.base for segment in segments}
+    """Delete what a crash has left: files of segments that are not in the log, tables of producers
+    but those of `tabled`, compacted files that the manifest does not list, and unfinished
+    replacements of files."""
+    bases = {segment.base for segment in segments}
+    keep = {".log": bases, ".raft": bases, ".producers": {segment.base for segment in tabled}}
     listed = {path for each in compacted for path in each.all_paths()}
     for name in names:
         stem, dot, suffix = name.rpartition(".")
-        stale = stem.isdigit() and dot + suffix in _SUFFIXES and int(stem) not in keep
+        stale = stem.isdigit() and dot + suffix in keep and int(stem) not in keep[dot + suffix]
         stale |= generation_of(name) is not None and f"{path}/{name}" not in listed
         if stale or name.startswith(_UNFINISHED):
             files.forget(f"{path}/{name}")
@@ -491,6 +493,22 @@ def _states_at_end(
             batch = segment.check_batch(position, header) if header.control else b""
             states.batch_appended(header, batch)
     return states.snapshot(offset)
+
+
+def _with_tables(
+    segments: Sequence[Segment], names: Container[str], manifest: SnapshotManifest | None
+) -> list[Segment]:
+    """Return the segments that have a table of producers.
+
+    The segment that follows an installed snapshot never gets one. A file of that name is left from
+    the replaced log, which may have had other batches below that offset.
+    """
+    installed_at = manifest.birth[0] if manifest else None
+    return [
+        each
+        for each in segments
+        if _name(f"{each.path}.producers") in names and each.start.previous_index != installed_at
+    ]
 
 
 def _nearest(

@@ -20,10 +20,13 @@ from partitions.storage.syncing import SyncState
 from raftlog.errors import CorruptLog, PeerFault
 from raftlog.types import Buffer, SnapshotMeta
 
+_NAME = "snapshot received"
+
 
 class SnapshotReceiver:
     """Collects the manifest, writes the files, then replaces the log. Invalid data raises
-    PeerFault."""
+    PeerFault. The producers, which may be many, are only validated by the install job: it raises
+    CorruptLog for invalid ones, and leaves the old log in place."""
 
     def __init__(
         self,
@@ -44,6 +47,9 @@ class SnapshotReceiver:
         self._lengths: tuple[int, ...] = ()
         self._pages: list[RemoteIndexPage] = []
         self._manifest: SnapshotManifest | None = None
+        """This is the received manifest, without its producers and transactions."""
+        self._frame = b""
+        """This is the encoded manifest, until its producers and transactions are decoded."""
         self._files: FileReceiver
         self._paths: set[str] = set()
         self._own: SnapshotManifest | None = None
@@ -96,8 +102,9 @@ class SnapshotReceiver:
     def _begin_files(self) -> SnapshotManifest:
         if self._manifest is not None:
             return self._manifest
+        self._frame = bytes(self._data)
         try:
-            received, self._lengths = decode_manifest_frame(bytes(self._data), "snapshot received")
+            received, self._lengths = decode_manifest_frame(self._frame, _NAME, with_states=False)
         except CorruptLog as error:
             raise PeerFault(str(error)) from None
         if received.meta != self._meta:
@@ -122,15 +129,23 @@ class SnapshotReceiver:
         self._own = received._replace(
             birth=(position.index, position.term), segments=self._files.finish()
         )
-        return self._sync.install_job(partial(encode_manifest, self._own))
+        return self._sync.install_job(lambda: encode_manifest(self._with_states()))
+
+    def _with_states(self) -> SnapshotManifest:
+        """Return the manifest of the new log. The first call, in the install job, decodes its
+        producers and transactions."""
+        assert self._own is not None
+        if self._frame:
+            received, _ = decode_manifest_frame(self._frame, _NAME)
+            self._own, self._frame = self._own._replace(states=received.states), b""
+        return self._own
 
     def install(self) -> None:
         """Switch to the new log in memory. If no `install_job` came first, this runs one, and
         blocks."""
         if self._own is None:
             self.install_job()()
-        assert self._own is not None
-        self._installed(self._own)
+        self._installed(self._with_states())
 
     def discard(self) -> None:
         """Have the received files deleted later, unless an install job may have made them part of

@@ -118,6 +118,9 @@ def _recent(states: CborSchema) -> CborSchema:
 _SAVED = {1: tuple_of(**_FIELDS_1), 2: tuple_of(**_FIELDS_2), 3: tuple_of(**_FIELDS_3)}
 _MANIFEST = {version: _manifest(states, _NOTHING) for version, states in _SAVED.items()}
 _MANIFEST[_TIERED] = _manifest(_SAVED[3], _TIER)
+_MANIFEST_WITHOUT_STATES = {
+    version: _manifest(ANYTHING, _TIER if version == _TIERED else _NOTHING) for version in _MANIFEST
+}
 _RECENT = {version: _recent(states) for version, states in _SAVED.items()}
 """These dictionaries map a format version to its schema."""
 
@@ -189,10 +192,16 @@ def with_pages(manifest: SnapshotManifest, pages: Sequence[RemoteIndexPage]) -> 
     return manifest._replace(tier=manifest.tier._replace(segments=segments))
 
 
-def decode_manifest_frame(data: bytes, name: str) -> tuple[SnapshotManifest, tuple[int, ...]]:
-    """Decode a manifest without its remote segments, and return it with the lengths of their
-    pages."""
-    body = _unframe(_MANIFEST_MAGIC, data, name, _MANIFEST)
+def decode_manifest_frame(
+    data: bytes, name: str, *, with_states: bool = True
+) -> tuple[SnapshotManifest, tuple[int, ...]]:
+    """Decode a manifest without its remote segments, and return it with the lengths of their pages.
+
+    Validating the producers takes most of the time. Without `with_states` that is left out, and the
+    result has no producers and transactions.
+    """
+    schemas = _MANIFEST if with_states else _MANIFEST_WITHOUT_STATES
+    body = _unframe(_MANIFEST_MAGIC, data, name, schemas)
     *birth, index, term, offset, configuration, start, epochs, states, remote, segments = body
     try:
         meta = SnapshotMeta(LogPosition(index, term, offset), decode_configuration(configuration))
@@ -200,9 +209,8 @@ def decode_manifest_frame(data: bytes, name: str) -> tuple[SnapshotManifest, tup
     except ValueError as error:
         raise CorruptLog(f"{name}: not a partition snapshot: {error}") from None
     tier = Tier(NO_TIER.segments, *remote[1:]) if remote else NO_TIER
-    manifest = SnapshotManifest(
-        (birth[0], birth[1]), meta, start, epochs, _unpack(*states), segments, tier
-    )
+    saved = _unpack(*states) if with_states else StatesSnapshot(offset, {}, {})
+    manifest = SnapshotManifest((birth[0], birth[1]), meta, start, epochs, saved, segments, tier)
     return manifest, remote[0] if remote else ()
 
 

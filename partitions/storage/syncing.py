@@ -3,7 +3,8 @@
 Jobs run on a storage thread, one at a time per log; everything else runs on the event loop. A job
 syncs the files that were dirty when it was created. It does not change the log's state in memory,
 except for releasing pins. An error in it is final: it ends the process, or for CorruptLog (the
-log's directory is missing after its files were synced) only takes its group offline.
+log's directory is missing after its files were synced, or a batch that the manifest depends on is
+damaged) only takes its group offline.
 
 A job takes these steps in this order, so that a crash may come between any two:
 
@@ -136,6 +137,7 @@ class SyncState:
         "_catalog",
         "_closed",
         "_dirty",
+        "_has_failed_manifest",
         "_installed",
         "_installs",
         "_manifests",
@@ -157,6 +159,9 @@ class SyncState:
         log."""
         self._manifests = self._manifests_done = 0
         """These count the jobs with a manifest that were made, and that have run."""
+        self._has_failed_manifest = False
+        """This is true once a job could not make its manifest, because a batch is damaged. Later
+        jobs then leave the catalog alone: its new rows lack entries that only that manifest had."""
         self._catalog: Callable[[], None] | None = None
         self.created, self.durably_created = 1, 0
         """These count the files that were created, and those whose names are durable. All files
@@ -334,11 +339,17 @@ class SyncState:
             self.sync_directory(work.created)
         if work.parent:
             self.files.sync_parent(parent_of(self.path), work.parent)
-        if work.catalog is not None and work.installs == self._installs:
+        is_current = work.installs == self._installs and not self._has_failed_manifest
+        if work.catalog is not None and is_current:
             work.catalog()
         # After an install the segments are removed, and so is the entry to record.
         if work.manifest is not None and work.installs == self._installed:
-            self._write_manifest(work.manifest(), "trim")
+            try:
+                manifest = work.manifest()
+            except CorruptLog:
+                self._has_failed_manifest = True
+                raise
+            self._write_manifest(manifest, "trim")
             self._unlink(work.removed)
         self._manifests_done += work.manifest is not None
 
@@ -362,8 +373,9 @@ class SyncState:
     def _install(self, sync: Job, manifest: Callable[[], bytes]) -> None:
         sync()
         if not self._closed:
+            data = manifest()  # This may still refuse the snapshot.
             self._installed += 1
-            self._write_manifest(manifest(), "install")
+            self._write_manifest(data, "install")
 
     def installed(self, paths: Sequence[str]) -> None:
         """Delete these files of the old log, now that the log of an installed snapshot is in

@@ -498,7 +498,7 @@ class PartitionLog:
         return scan.get(reactor, self._position_after)
 
     def _new_scan(self, segments: Sequence[Segment], offset: int) -> StatesScan:
-        sources = sources_of([*self._garbage, *segments])
+        sources = sources_of(self._garbage, dropped=True) + sources_of(segments)
         return StatesScan(self.files, self.path, self.config, sources, self._leaving, offset)
 
     def _position_after(self, position: LogPosition) -> FilePosition | None:
@@ -951,7 +951,7 @@ class PartitionLog:
         # The scan may need the batches of the dropped segments. It runs in the job, before the
         # manifest is written and so before they are deleted.
         scan = self._new_scan(self._segments[:1], self._meta.position.offset)
-        self._leaving = self._leaving + sources_of(self._garbage)
+        self._leaving = self._leaving + sources_of(self._garbage, dropped=True)
         removed = [path for segment in self._garbage for path in segment.all_paths()]
         self._garbage, self._scan = [], None
         self._forget_tiering()

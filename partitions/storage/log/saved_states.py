@@ -4,6 +4,10 @@ A truncation needs them at the log's new end, and a manifest (`log.snapshot`) at
 first segment. They follow from the nearest saved table and the batches after it, which may fill
 many segments. So the scan reads on the background thread, in steps, through file descriptors of its
 own.
+
+The result goes to the manifest and to followers, and outlives its batches. So the scan checks the
+CRC of each batch, which covers the producer's id, epoch and sequence, and raises CorruptLog like
+any other read.
 """
 
 from __future__ import annotations
@@ -31,13 +35,13 @@ from partitions.storage.states.log_states import LogStates, StatesSnapshot
 from raftlog.errors import CorruptLog, ReadDone, ReadFailed, WouldBlock
 from raftlog.seams import File, Reactor
 from raftlog.thresholds import threshold
-from raftlog.types import LogPosition
+from raftlog.types import Entry, LogPosition
 
 T = TypeVar("T")
 
 READ_BYTES = threshold(32 * 1024, tiny=(512,))
-"""The scan reads this many bytes at a time. Between two reads its thread holds the interpreter's
-lock, which takes a millisecond with tiny batches."""
+"""The scan reads this many bytes at a time, or one larger batch. Between two reads its thread holds
+the interpreter's lock, which takes a millisecond with tiny batches."""
 READS_PER_STEP = threshold(64, tiny=(1,))
 
 
@@ -47,11 +51,17 @@ class Source(NamedTuple):
     path: str
     base: int
     end_offset: int
+    controls: Sequence[Entry] = ()
+    """For a segment that a trim has dropped, these are its CONTROL entries. The log will not apply
+    them again, so the scan's result must lack the producers that they have expired."""
 
 
-def sources_of(segments: Sequence[Segment]) -> list[Source]:
+def sources_of(segments: Sequence[Segment], *, dropped: bool = False) -> list[Source]:
     """Copy the present paths and offsets of the segments, for a scan on another thread."""
-    return [Source(each.path, each.base, each.end_offset) for each in segments]
+    return [
+        Source(each.path, each.base, each.end_offset, each.controls() if dropped else ())
+        for each in segments
+    ]
 
 
 class FoundStates(NamedTuple):
@@ -84,6 +94,7 @@ class StatesScan:
         self._path = path
         self._sources = [each for each in sources if each.base <= offset]
         self._leaving = leaving
+        self._controls = [entry for each in (*leaving, *sources) for entry in each.controls]
         self._states = LogStates(config)
         self._found: tuple[StatesSnapshot | None, tuple[LogPosition, StatesSnapshot] | None] | None
         self._found = None
@@ -187,18 +198,26 @@ class StatesScan:
     def _step(self) -> None:
         assert self._next is not None
         if max(self._next.offset, self._begin) >= self.offset:
-            states = self._states.snapshot(self.offset)
-            self.result = FoundStates(states, encode_producers(states.producers))
+            self._finish()
             return
         source = self._sources[0]
         path, end = f"{source.path}.log", min(source.end_offset, self.offset)
+        limit = self._next.position + READS_PER_STEP * READ_BYTES
         with closing(self._fs.open(path)) as file:
-            for _ in range(READS_PER_STEP):
-                if self._next.offset < end:
-                    self._read(file, path, self._next, end)
+            while self._next.offset < end and self._next.position < limit:
+                self._read(file, path, self._next, end)
         if self._next.offset >= source.end_offset:
             del self._sources[0]
             self._next = FilePosition(0, source.end_offset)
+
+    def _finish(self) -> None:
+        """Apply the expiries in the dropped segments, which are committed, and set the result."""
+        for entry in self._controls:
+            self._states.other_appended(entry)
+        if self._controls:
+            self._states.committed(self._controls[-1].index, self._controls[-1].base)
+        states = self._states.snapshot(self.offset)
+        self.result = FoundStates(states, encode_producers(states.producers))
 
     def _read(self, file: File, path: str, file_position: FilePosition, end: int) -> None:
         """Read READ_BYTES once, and apply the batches below offset `end` whose headers are
@@ -210,8 +229,10 @@ class StatesScan:
             header, position = parse_header(data, at), file_position.position + at
             if not plausible(header) or header.base_offset != offset:
                 raise _corrupt(path, position, offset)
-            batch = file.pread(header.size, position) if header.control else b""
-            if header.control and not crc_matches(batch, header):
+            batch = data[at : at + header.size]
+            if len(batch) < header.size and position + header.size <= file.size():
+                batch = file.pread(header.size, position)
+            if len(batch) < header.size or not crc_matches(batch, header):
                 raise _corrupt(path, position, offset)
             if offset >= self._begin:
                 self._states.batch_appended(header, batch)

@@ -67,8 +67,9 @@ class SegmentProducers:
     def rolled(self, old: Segment, new: Segment, states: LogStates, sync: SyncState) -> None:
         """Save or queue a table for the segment `new`, which follows `old`, if one is due.
 
-        A table is always due if the samples of the leader's clock have changed, because the expiry
-        of producers cannot be replayed from batches.
+        A table is always due if the samples of the leader's clock have changed. The last table may
+        have been taken before an expiry in an earlier segment was committed, and once that segment
+        is deleted, nothing else would remove the expired producers from it.
         """
         self._unsaved_cost += _cost_of(old)
         count, samples = len(states.producers), tuple(states.expiry.samples)

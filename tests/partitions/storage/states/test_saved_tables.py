@@ -2,23 +2,30 @@
 
 from __future__ import annotations
 
+import json
+import subprocess
+import sys
 from dataclasses import replace
 from random import Random
 
+import cbor2
 import pytest
 
 from partitions.storage import LogConfig, PartitionLog, decode_manifest, snapshot_manifest
 from partitions.storage.log import segment_producers
+from partitions.storage.log.saved_states import READ_BYTES
 from partitions.storage.log.segment_producers import SegmentProducers
 from partitions.storage.snapshot_manifest import MANIFEST_NAME
 from partitions.storage.states.controls import LeaderClock, encode_clock
 from partitions.storage.states.expiry import ClockSample
 from partitions.storage.states.log_states import LogStates
 from partitions.storage.syncing import SyncState
+from raftlog.errors import CorruptLog
 from raftlog.testing.disk import PowerCut
 from raftlog.types import EntryKind
 from tests.partitions.storage.kit import PATH, TINY, random_step, states_of
 from tests.partitions.storage.test_log import fresh
+from tests.releases import last_release
 
 PRODUCERS = 1000
 
@@ -181,19 +188,158 @@ def test_the_states_are_found_while_jobs_have_yet_to_write_their_manifests(monke
         check_manifest(model, model.log.manifest())
 
 
-def test_the_expiry_of_producers_outlasts_the_segment_of_its_entry(monkeypatch):
-    all_tables_are_large(monkeypatch, 1000)
+def expiring_the_first_of_two():
     model = fresh(2)
     write(model, [1, 2])
     model.append(model.make(EntryKind.CONTROL)._replace(payload=encode_clock(LeaderClock(77, 1))))
+    return model
+
+
+def check_expired_after_trims(model, *offsets):
     commit(model)
-    write(model, [3, 4], rolls=True)
-    commit(model)
-    model.log.apply_trim(4, model.last.index)
-    model.save()
+    for offset in offsets:
+        model.log.apply_trim(offset, model.last.index)
+        model.save()
     model.crash()
     states = model.log.states.snapshot(4)
     assert (sorted(states.producers), states.samples) == ([2, 3, 4], (ClockSample(2, 77),))
+
+
+def test_the_expiry_of_producers_outlasts_the_segment_of_its_entry(monkeypatch):
+    """Here the table of the next segment is taken before the expiry is committed."""
+    all_tables_are_large(monkeypatch, 0)
+    model = expiring_the_first_of_two()
+    model.log.roll()
+    all_tables_are_large(monkeypatch, 1000)
+    commit(model)
+    write(model, [3, 4], rolls=True)
+    check_expired_after_trims(model, 2, 4)
+
+
+def test_the_expiry_of_producers_outlasts_a_table_that_was_never_written(monkeypatch):
+    all_tables_are_large(monkeypatch, 1000)
+    model = expiring_the_first_of_two()
+    commit(model)
+    write(model, [3], rolls=True)
+    write(model, [4])
+    model.save()
+    model.crash()
+    assert not tables(model)
+    check_expired_after_trims(model, 3)
+
+
+# --- damage, snapshots and earlier releases
+
+
+@pytest.mark.parametrize("size", [1, 2 * READ_BYTES])
+@pytest.mark.parametrize(
+    "position", [8, 24, 50, 52, 56], ids=["length", "span", "producer", "epoch", "sequence"]
+)
+def test_no_damaged_batch_enters_a_manifest(position, size, monkeypatch):
+    all_tables_are_large(monkeypatch, 1000)
+    model = fresh(2, LogConfig())
+    model.append(model.make(producer=(1, 0, 0), size=size))
+    write(model, [2, 3], rolls=True)
+    model.save()
+    model.disk.flip_bit(f"{PATH}/{0:020}.log", position)
+    model.log.apply_trim(2, model.last.index)
+    for attempt in (model.log.manifest, model.save):
+        with pytest.raises(CorruptLog, match=r"0\.log at byte 0"):
+            attempt()
+    assert MANIFEST_NAME not in model.disk.listdir(PATH)
+    model.log.sync.also(lambda: pytest.fail("a later catalog relies on the missing manifest"))
+    model.log.sync.job()()
+
+
+def leader_and_diverged_follower():
+    """Both have a segment at offset 2, but other producers before it."""
+    leader, follower = fresh(2), fresh(4)
+    leader.term = 2
+    for model, producers in ((leader, [1, 2]), (follower, [8, 9])):
+        write(model, producers, rolls=True)
+        write(model, [3])
+        model.save()
+    leader.log.apply_trim(2, leader.last.index)
+    return leader, follower, follower.log.receive_snapshot(leader.log.snapshot())
+
+
+def test_a_table_of_the_log_that_a_snapshot_has_replaced_is_not_used():
+    leader, follower, sink = leader_and_diverged_follower()
+    sink.write(0, leader.log.manifest())
+    sink.install_job()()
+    follower.entries = leader.entries
+    follower.crash()
+    follower.check()
+    check_manifest(follower, follower.log.manifest())
+    assert not tables(follower)
+
+
+def test_the_loop_builds_no_producer_of_a_received_snapshot(monkeypatch):
+    leader, follower, sink = leader_and_diverged_follower()
+    data, built = leader.log.manifest(), counted(monkeypatch, snapshot_manifest, "ProducerState")
+    sink.write(0, data)
+    job = sink.install_job()
+    assert not built
+    job()
+    assert len(built) == 2
+    sink.install()
+    assert len(built) == 2
+    assert sorted(follower.log.producers.written()) == [1, 2]
+
+
+def test_a_snapshot_with_invalid_producers_replaces_nothing():
+    leader, follower, sink = leader_and_diverged_follower()
+    manifest = decode_manifest(leader.log.manifest(), MANIFEST_NAME)
+    sink.write(0, b"".join(snapshot_manifest.manifest_parts(manifest, cbor2.dumps([["text"]]))))
+    job = sink.install_job()
+    with pytest.raises(CorruptLog, match="snapshot received"):
+        job()
+    follower.crash()
+    follower.check()
+
+
+RELEASED = """
+import json, os, sys
+import partitions
+from partitions.storage import LogConfig, PartitionLog, decode_manifest
+from raftlog.disk import OsFileSystem
+from raftlog.storage import Checkpoint
+from raftlog.types import LogPosition
+
+assert partitions.__file__.startswith(os.getcwd())
+root, path, position, detail = json.loads(sys.argv[1])
+checkpoint = Checkpoint(LogPosition(*position), bytes.fromhex(detail))
+log = PartitionLog.open(OsFileSystem(root), path, LogConfig(), checkpoint, position[0])
+found = [sorted(log.producers.written().items())]
+log.truncate(position[0] - 1)
+found.append(sorted(log.producers.written().items()))
+log.apply_trim(4, log.last().index)
+log.sync_job()()
+with open(f"{root}/{path}/log.snapshot", "rb") as file:
+    found.append(sorted(decode_manifest(file.read(), "").states.producers.items()))
+print(json.dumps(found))
+"""
+
+
+def test_the_last_release_opens_truncates_and_trims_segments_without_tables(tmp_path, monkeypatch):
+    model = fresh(2, LogConfig())
+    for producer in range(10):
+        all_tables_are_large(monkeypatch, 0 if producer == 5 else 1000)
+        write(model, [producer % 7], rolls=True)
+    commit(model)
+    model.log.apply_trim(2, model.last.index)
+    model.save()
+    assert tables(model) == [f"{6:020}.producers"]
+    (tmp_path / PATH).mkdir(parents=True)
+    for name in model.disk.listdir(PATH):
+        file = model.disk.open(f"{PATH}/{name}")
+        (tmp_path / PATH / name).write_bytes(file.pread(file.size(), 0))
+    position, detail = model.checkpoint.position, model.checkpoint.detail
+    argument = json.dumps([str(tmp_path), PATH, position, detail.hex()])
+    command, code = [sys.executable, "-c", RELEASED, argument], last_release(tmp_path / "code")
+    printed = subprocess.check_output(command, cwd=code, text=True, timeout=300)
+    wanted = [states_of(model.entries[:end], model.config)[0].producers for end in (10, 8, 4)]
+    assert printed.strip() == json.dumps([sorted(each.written().items()) for each in wanted])
 
 
 # --- mutants
