@@ -9,7 +9,6 @@ from partitions import wire
 from partitions.api.framework.context import RequestContext
 from partitions.api.framework.topic_patterns import matching_ids
 from partitions.api.transactions.services import TransactionServices
-from partitions.coordinators.runtime.coordinator import CoordinatorState
 from partitions.coordinators.transactions.transaction import Transaction, TransactionStatus
 from partitions.errors import ErrorCode, KafkaError
 from partitions.security import Operation, topic_resource, transaction_resource
@@ -119,14 +118,10 @@ def _matching(
     services: TransactionServices, request: wire.list_transactions.ListTransactionsRequest
 ) -> Iterator[tuple[str, Transaction]]:
     producers, open_ms = set(request.producer_id_filters), request.duration_filter
-    if producers and services.transactions.by_state()[CoordinatorState.FAILED]:
-        # An incomplete list would make the open transactions of a missing producer look as if they
-        # were hanging.
-        raise KafkaError(
-            ErrorCode.COORDINATOR_NOT_AVAILABLE, "a coordinator could not load its log"
-        )
     now_ms = services.reactor.wall_ms()
-    for coordinator in services.transactions.all():
+    # An incomplete list would make the open transactions of a missing producer look as if they were
+    # hanging.
+    for coordinator in services.transactions.all(complete=bool(producers)):
         for name, known in coordinator.all():
             if producers and known.producer_id not in producers:
                 continue

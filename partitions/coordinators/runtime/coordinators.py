@@ -152,12 +152,14 @@ class Coordinators(Generic[C]):
         return coordinator
 
     @only_reads
-    def all(self) -> list[C]:
+    def all(self, *, complete: bool = False) -> list[C]:
         """Return all active coordinators on this broker. Raise KafkaError if any coordinator is
-        still loading."""
+        still loading. One that has failed to load is left out, unless the list must be `complete`:
+        then that raises KafkaError too."""
         coordinators = [c for _, c in sorted(self._coordinators.items())]
         for coordinator in coordinators:
-            if coordinator.state is CoordinatorState.LOADING:
+            is_missing = complete and coordinator.state is CoordinatorState.FAILED
+            if is_missing or coordinator.state is CoordinatorState.LOADING:
                 raise _not_ready(coordinator)
         return [c for c in coordinators if c.state is CoordinatorState.ACTIVE]
 

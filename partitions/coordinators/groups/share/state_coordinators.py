@@ -268,7 +268,7 @@ class ShareStates:
     def _serve_list(self, sender: ReplicaId, values: Any, on_answer: OnAnswer) -> None:
         (group_id,) = values
         try:
-            coordinators = self._coordinators.all()
+            coordinators = self._coordinators.all(complete=True)
         except KafkaError as error:
             on_answer(RpcAnswer([int(error.code), []]))
             return

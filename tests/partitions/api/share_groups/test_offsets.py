@@ -9,6 +9,7 @@ from structlog.testing import capture_logs
 
 from partitions import wire
 from partitions.coordinators.groups.share.share_partition import AcknowledgeType
+from partitions.coordinators.runtime.coordinator import CoordinatorState
 from partitions.errors import ErrorCode
 from tests.partitions.api.client import Client
 from tests.partitions.api.fakes import FakeServices
@@ -150,6 +151,21 @@ def test_a_new_group_with_the_name_of_a_deleted_one_begins_anew(services: FakeSe
     assert result.error_code == 0
     heartbeat(services, GROUP, "b", 0, "t")
     assert Member(services, "b", 2).fetch() == [(0, 9)]
+
+
+def test_a_state_that_could_not_be_loaded_is_not_taken_for_none(services: FakeServices) -> None:
+    (coordinator,) = services.share_states.all()
+    coordinator.state = CoordinatorState.FAILED
+    m = wire.describe_share_group_offsets
+    group = m.DescribeShareGroupOffsetsRequestGroup(group_id=GROUP, topics=None)
+    (found,) = ask(services, 90, 1, m.DescribeShareGroupOffsetsRequest(groups=[group])).groups
+    assert found.error_code == ErrorCode.COORDINATOR_NOT_AVAILABLE
+    client = Client(services)
+    client.send(42, 2, wire.delete_groups.DeleteGroupsRequest(groups_names=[GROUP]))
+    for _ in range(3):
+        go_on(services)
+    ((_, answer),) = client.receive()
+    assert answer.results[0].error_code == ErrorCode.COORDINATOR_NOT_AVAILABLE
 
 
 def test_changes_are_audited(services: FakeServices) -> None:
