@@ -10,7 +10,8 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 BUCKETS = 64
-"""Bucket n counts values above 2**(n-1) and up to 2**n, which covers every int64."""
+"""Bucket n counts values above 2**(n-1) and up to 2**n, which covers every int64. Bucket 0 counts 0
+and 1."""
 
 
 class HistogramCounts(NamedTuple):
@@ -45,7 +46,7 @@ class Histogram:
 
     def add(self, value: int) -> None:
         """Record one value, which must not be negative."""
-        self._buckets[(value - 1).bit_length()] += 1
+        self._buckets[(value - 1).bit_length() if value else 0] += 1
         self._total += value
 
     def statistics(self) -> HistogramCounts:

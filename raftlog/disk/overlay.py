@@ -213,9 +213,10 @@ class OverlayFileSystem:
     def rename(self, old: str, new: str) -> None:
         """Rename a file in memory."""
         old = _plain(old)
-        self.open(old)
+        file = self.open(old)
         node = self._files.pop(old)
         node.changed = True
+        file.close()
         self._hidden.add(old)
         self._files[_plain(new)] = node
 

@@ -206,6 +206,8 @@ class Mesh:
         self._lines = complaints
         self._connector = Connector()
         self._patience_with_accepted = 1
+        """This multiplies the timeout of accepted handshakes, and never falls: the caller is not
+        known yet, so a quick peer would reset it before each retry of a slow one."""
         self._links: dict[int, _Link] = {}
         self._dialling: dict[int, PeerAddress] = {}
         self._diallers: dict[int, trio.CancelScope] = {}

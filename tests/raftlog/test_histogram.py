@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from hypothesis import given
+from hypothesis import example, given
 from hypothesis import strategies as st
 
 from raftlog.histogram import Histogram
@@ -11,6 +11,7 @@ VALUES = st.lists(st.integers(0, 2**62), max_size=30)
 
 
 @given(VALUES)
+@example([0, 1, 2])
 def test_every_value_is_counted_at_its_bound_and_above(values: list[int]) -> None:
     histogram = Histogram()
     for value in values:
@@ -18,7 +19,7 @@ def test_every_value_is_counted_at_its_bound_and_above(values: list[int]) -> Non
     counts = histogram.statistics()
     assert counts.number == len(values)
     assert counts.total == sum(values)
-    for bound, below in counts.cumulative(1, 62):
+    for bound, below in counts.cumulative(0, 62):
         assert below == sum(value <= bound for value in values), bound
 
 

@@ -89,7 +89,8 @@ class _Transfers(Gather[schema.ElectLeadersResponse]):
                 self._settle(election, ErrorCode.NONE, None)
             elif node not in (None, election.before) or now >= due:
                 del self._begun[group]
-                text = f"the replica on node {election.preferred} did not win; node {node} leads"
+                outcome = "no leader is known" if node is None else f"node {node} leads"
+                text = f"the replica on node {election.preferred} did not win; {outcome}"
                 self._settle(election, ErrorCode.PREFERRED_LEADER_NOT_AVAILABLE, text)
         if self._begun:
             # The dict is in order of insertion, so its first deadline is the earliest.

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+from contextlib import closing
 from random import Random
+from types import SimpleNamespace
 
 import pytest
 
@@ -71,6 +73,26 @@ def test_it_behaves_as_the_disk_beneath_and_leaves_it_alone() -> None:
             assert content(overlay) == content(model)
         assert content(below) == before
         assert below.calls == calls
+
+
+def test_a_rename_leaves_no_file_open(monkeypatch) -> None:
+    below, still_open = filled(), []
+    right = below.open
+
+    def watched(path):
+        file = right(path)
+        still_open.append(path)
+        return SimpleNamespace(
+            size=file.size, pread=file.pread, close=lambda: still_open.remove(path)
+        )
+
+    monkeypatch.setattr(below, "open", watched)
+    overlay = OverlayFileSystem(below)
+    overlay.rename("a", "c")
+    assert not still_open
+    with closing(overlay.open("c")) as file:
+        assert file.pread(2, 0) == b"\1\1"
+    assert not still_open
 
 
 def test_what_is_not_there_is_missing() -> None:

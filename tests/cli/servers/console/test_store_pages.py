@@ -10,7 +10,9 @@ import trustme
 import metadata
 from cli.servers.console.routes import url
 from cli.servers.console.views import store as pages
+from metadata.host import dialling
 from raftlog import free_ports
+from raftlog.errors import PeerFault
 from tests.cli.servers.console.kit import opened
 from tests.cli.servers.console.subjects import MARKUP
 from tests.cli.servers.web.kit import started
@@ -102,6 +104,19 @@ async def test_keys_and_locks_are_sorted_over_all_their_pages(tab, store, monkey
     monkeypatch.setattr(pages, "SORTED_MAX", 3)
     assert "Give a longer prefix" in (await tab.get("/store?sort=version")).text
     assert (await tab.get("/store?sort=key")).status == 200
+
+
+async def test_a_wrong_secret_is_told_from_a_store_that_is_down(tab, store, monkeypatch):
+    assert (await tab.data("/store"))["reason"] == "the store needs its secret"
+    wrong = await tab.post("/store/login", secret="shut")
+    assert wrong.status == 403 and "needs its secret, not this one" in wrong.text
+
+    async def silent(connector, host, port, *_):
+        raise PeerFault(f"{host}:{port}: no response")
+
+    monkeypatch.setattr(dialling, "dial", silent)
+    down = await tab.post("/store/login", secret="shut")
+    assert down.status == 503 and "No member of the store responds" in down.text
 
 
 @pytest.mark.soak

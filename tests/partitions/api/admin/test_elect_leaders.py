@@ -89,6 +89,17 @@ def test_a_leadership_that_moves_elsewhere_or_not_at_all(services: FakeServices)
     assert ["node 3 leads" in texts[0], "node 2 leads" in texts[1]] == [True, True]
 
 
+def test_a_transfer_that_leaves_no_leader(services: FakeServices) -> None:
+    client = Client(services)
+    client.send(43, 2, request(1, timeout=60_000))
+    services.moves[0][2]((None,))
+    del services.leaders[101]
+    services.reactor.advance(elect_leaders.TRANSFER_US)
+    ((_, body),) = client.receive()
+    (part,) = body.replica_election_results[0].partition_result
+    assert part.error_message == "the replica on node 1 did not win; no leader is known"
+
+
 def test_the_clients_time_is_over_first(services: FakeServices) -> None:
     client = Client(services)
     client.send(43, 2, request(1, 2, timeout=300))
