@@ -1,4 +1,5 @@
-"""Compares objects with what a log says of them: their sizes, or their checksums."""
+"""Checks that the objects of uploaded segments have the sizes, or the checksums, that were recorded
+at their upload."""
 
 from __future__ import annotations
 
@@ -21,8 +22,8 @@ class ObjectDamaged(ObjectStoreError):
     def __init__(self, key: str, reason: str, chunks: range) -> None:
         super().__init__(f"the object {key} is damaged: {reason}")
         self.chunks = chunks
-        """This range has the number of the one damaged chunk; it is empty if the index is
-        damaged."""
+        """This range has the number of the segment's one chunk (of 1 MiB) whose checksum is wrong.
+        It is empty if the damaged object is the segment's index."""
 
 
 async def fault_of(store: ObjectStore, segment: RemoteSegment) -> str:

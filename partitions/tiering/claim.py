@@ -1,15 +1,18 @@
-"""Whether a leader may write and remove in its partition's folder.
+"""Decides whether a partition's leader may write and delete in its folder of the object store.
 
-A confirmed leader has all that its predecessors have committed, and they only upload and describe
-what is committed. So a folder with anything that the log lacks is from another history: the brokers
-run on a stale copy of their directories, a recovery was forced, or a clone uses the same bucket.
-The folder may then have the last copy of those records. The leader stops, until an operator gives
-them up. It leaves a marker, which keeps the folder if the topic is deleted.
+A leader that has confirmed its leadership has all that its predecessors have committed, and they
+only upload committed records. So if the folder has anything that the log lacks, that is from
+another *history*, a log that has diverged from this one: the brokers run on a stale copy of their
+directories, a recovery was forced, or a clone (a cluster started from copies of this one's disks)
+uses the same bucket. The folder may then have the last copy of those records. The leader stops
+uploading and deleting, until an operator gives them up. It leaves a marker object, which keeps the
+folder if the topic is deleted.
 
-A leader claims the folder with a manifest above all others, and looks for a higher one before each
-manifest and each removal. If there is one, and it still leads, another cluster writes there, which
-`ownership` could not tell from this one. The first of the two to notice takes the folder back with
-a *contested* manifest, which stops the other.
+A leader *claims* the folder by storing a manifest (the list of the partition's remote segments)
+with a higher name than all others. It looks for a higher one before each manifest and each
+deletion. If there is one although it still leads, then another cluster writes there, which
+`ownership` could not tell from this one. The first of the two leaders to notice takes the folder
+back with a manifest that is marked as *contested*, which stops the other.
 """
 
 from __future__ import annotations
@@ -42,8 +45,9 @@ from raftlog.tasks import Call
 log = get_logger()
 
 RANDOM_BITS: Final = 16
-"""The serial in an upload's key is the commit index, followed by this many random bits. Copies of
-one log have the same terms and indexes, and must not write the same keys."""
+"""An uploaded object's key has a serial number, which is the Raft commit index followed by this
+many random bits. Clusters that run on copies of the same disks have the same terms and indexes, and
+the random bits keep them from writing the same keys."""
 _MARKER_TEXT: Final = (
     b"A broker has found records in this partition's folder that its log lacks, or another cluster "
     b"that writes there. While this object exists, deleting the topic leaves the folder.\n"
@@ -56,12 +60,13 @@ class UploadStop(NamedTuple):
     reason: str
     start: int
     end: int
-    """The objects that the log does not know have the offsets `start` to `end` - 1. There are none
-    if `start` is not below `end`."""
+    """The object store has records at offsets `start` to `end` - 1 that the partition's log does
+    not list. If `start` is not below `end`, the uploads have stopped for another reason."""
     id: str
-    """An operator passes this id to resume. It changes with what was found, so that only what was
-    shown is given up. It is empty if the cluster does not own the folder: then nothing can be given
-    up."""
+    """An operator passes this id to resume the uploads, and so agrees to delete the objects that
+    the log does not list. The id changes with the objects that were found, so the consent only
+    covers those that were shown. It is empty if the cluster does not own the folder: then the
+    uploads cannot be resumed this way."""
     folder: str
     """This is the topic's folder in the object store."""
 
@@ -73,7 +78,8 @@ class _Found(NamedTuple):
 
 
 def new_serial(replica: PartitionReplica, around: Surroundings) -> int:
-    """Return a new serial for the keys of a leader's uploads from now on."""
+    """Return a new serial number for the keys of the objects that a leader uploads from now on. It
+    consists of the commit index and some random bits."""
     random = around.reactor.random.getrandbits(RANDOM_BITS)
     return replica.group_handle.node.commit << RANDOM_BITS | random
 
@@ -93,9 +99,11 @@ class Claim:
         self.is_held = False
         self.stop: UploadStop | None = None
         self.accepted = ""
-        """This is the id of the `UploadStop` whose records an operator has given up."""
+        """This is the id of the `UploadStop` after which an operator has resumed the uploads, and
+        so agreed to delete the objects that the log does not list; empty if there is none."""
         self.discards = False
-        """This is true while objects that an operator has given up are still to be deleted."""
+        """This is true while the folder still has objects that the log does not list, and whose
+        deletion an operator has approved."""
         self._accepted_us = 0
         self._replica = replica
         self._prefix = prefix
@@ -110,15 +118,20 @@ class Claim:
         return self._leads() and await Call[bool](self._replica.confirm) and self._leads()
 
     async def take(self) -> bool:
-        """Compare the folder with the log, and return whether the claim is held afterwards.
+        """Try to claim the partition's folder in the object store, which allows this leader to
+        upload and delete there. Return whether the claim is held afterwards.
 
-        | The folder has                                  | Result                          |
-        |-------------------------------------------------|---------------------------------|
-        | only what the log knows                         | held                            |
-        | records or partitions that this cluster lacks   | stop, and leave a marker        |
-        | a head above this leader's own                  | held, with a contested head     |
-        | a contested head above this leader's own        | stop, and leave a marker        |
-        | a stop's cause, which an operator has given up  | held; its objects are discarded |
+        That depends on how the folder's contents compare with the log. A manifest is *contested* if
+        its writer has taken the folder back from another cluster. A leader that stops leaves a
+        marker object, which keeps the folder if the topic is deleted.
+
+        | The folder has                                    | Result                            |
+        |---------------------------------------------------|-----------------------------------|
+        | only what the log knows                           | held                              |
+        | records or partitions that this cluster lacks     | stop                              |
+        | a manifest above this leader's own                | held, with a contested manifest   |
+        | a contested manifest above this leader's own      | stop                              |
+        | unknown objects that an operator has given up     | held; those objects get deleted   |
         """
         found = await self._list(f"{self._replica.log.tier.end:020d}")
         stop = await self._compare(found)
@@ -160,29 +173,32 @@ class Claim:
 
     @property
     def lacks_marker(self) -> bool:
-        """Whether the leader is stopped, and has yet to store the marker that protects the
-        folder."""
+        """Whether this leader has stopped its uploads because of another cluster's objects, and has
+        yet to store the marker object that keeps those from being deleted with the topic."""
         return self.stop is not None and not self._has_marker
 
     async def holds(self) -> bool:
-        """List the manifests again, and return whether the claim is still held. A higher one ends
-        it."""
+        """Return whether this leader may still write in the partition's folder. That ends when a
+        new listing shows a manifest with a higher name than any that this leader has written."""
         if self.is_held and self._writer.is_below((await self._list(HEADS)).head):
             self.is_held = False
         return self.is_held
 
     def is_discard_due(self) -> bool:
-        """Return whether the objects that an operator has given up may be deleted now.
+        """Return whether it is time to delete the objects that the log does not list, after an
+        operator has approved that.
 
-        Without owner tokens, this cluster may be a clone. It then waits, so that a running original
-        can take the folder back, which cancels the deletion.
+        If the feature level does not allow owner tokens, this cluster cannot tell whether it runs
+        on copies of another cluster's disks. It then waits some minutes, so that the original, if
+        it is running, can take the folder back and so cancel the deletion.
         """
         around = self._around
         wait_us = 0 if around.ownership.has_tokens else removal_wait_us(around.queues.limits())
         return around.reactor.now_us() >= self._accepted_us + wait_us
 
     def discarded(self) -> None:
-        """Record that the objects of the other history, and the marker, have been deleted."""
+        """Record that the objects whose deletion an operator has approved are gone, and so is the
+        marker object that protected them."""
         self.discards = self._has_marker = False
         self.accepted = ""
 
@@ -215,8 +231,8 @@ class Claim:
         return self._lacks(start, found.end, found) if found.end > known_end else None
 
     def _knows(self, segment: RemoteSegment) -> bool:
-        """Return whether the log names this segment of a stored manifest, or may once have named
-        it."""
+        """Return whether a segment that a manifest in the object store lists is among the log's own
+        remote segments, or may once have been."""
         replica, tier = self._replica, self._replica.log.tier
         if not tier.end and tier.index:  # tiering was turned off by that entry
             is_earlier = segment.term == TERM or segment.serial >> RANDOM_BITS < tier.index
@@ -226,8 +242,9 @@ class Claim:
         return tier.segments.at(segment.base) == segment
 
     async def _lacks_partitions(self, count: int) -> bool:
-        """Return whether the topic has fewer than `count` partitions in this cluster. The folders
-        of the others would be deleted with the topic, and no leader checks them."""
+        """Return whether the topic has fewer than `count` partitions in this cluster. The object
+        store's folders of the further partitions would then be deleted with the topic, although no
+        leader has checked their contents."""
 
         def lacks() -> bool:
             topic = self._around.image().topics.get(self._replica.topic_id)

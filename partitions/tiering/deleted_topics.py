@@ -29,8 +29,9 @@ from raftlog.logs import get_logger
 log = get_logger()
 
 LISTING_INTERVALS: Final = 30
-"""An empty folder is listed again after this many intervals of tiered storage. After deletions, the
-pause grows from one interval up to this."""
+"""A deleted topic's empty folder is listed again after this many times
+`remote.log.manager.task.interval.ms`. After a listing that found objects, the pause starts at one
+such interval, and grows up to this."""
 
 
 class DeletedTopic:
@@ -39,7 +40,9 @@ class DeletedTopic:
     def __init__(
         self, topic: str, prefix: str, around: Surroundings, forget: Callable[[], None]
     ) -> None:
-        """`forget` asks the controller to forget the topic. It may have no effect."""
+        """Prepare to delete the objects below `prefix`. `forget` is called when the work is done,
+        and asks the controller to drop the deleted topic from its metadata. That request may be
+        lost."""
         self.job = Job(around.queues.removals, f"the deleted topic {topic}", self._turn)
         self._topic = topic
         self._prefix = prefix

@@ -1,16 +1,18 @@
-"""Which objects of a partition may be removed.
+"""Decides which objects in a partition's folder of the object store may be deleted.
 
-The answer rests on what a confirmed leader knew at one moment, and stays right for ever. So it does
-not matter if the leader is deposed between its listing and its removal, or if the store carries out
-the removal an hour later:
+The decision rests on the log's committed list of remote segments, as a confirmed leader saw it at
+one moment, and stays right for ever. So it does not matter if the leader is deposed between its
+listing and its deletion, or if the store carries out the deletion an hour later. An object's key
+has the term in which it was uploaded, and a serial number:
 
-- All entries of earlier terms that will ever be committed are committed at that moment. An object
-  of such a term that is not named will never be.
-- An object of the leader's own term may be on its way, or named by an entry that is not committed
-  yet, unless it has a serial from before tiering was turned off. Nothing is known of later terms.
+- All entries of earlier terms that will ever be committed are committed at that moment. So an
+  object of such a term that is not in the list never will be.
+- An object of the leader's own term may still get into the list, unless its serial number is from
+  before tiering was turned off. Nothing is known of later terms.
 - Whatever its term, an object that ends below the committed log start is of no use.
 
-All this holds for the objects of one history. `claim` finds those of another.
+All this assumes that only this log's leaders have written the folder. `claim` detects the objects
+of a diverged copy of the log.
 """
 
 from __future__ import annotations
@@ -30,11 +32,12 @@ class RemoteGarbage(NamedTuple):
     log_start: int
     segments: RemoteList
     head: Head
-    """Manifest heads below this one are garbage. It is the stored head that describes this state;
-    if tiering is off, it is the one after that, so that no manifest is left."""
+    """Manifests with a lower (term, number) than this may be deleted. It identifies the manifest
+    that the leader has stored last. If tiering is off, it is one higher, so that all are
+    deleted."""
     serial: int
-    """The leader's uploads from now on have this serial. Its earlier ones are garbage unless
-    named."""
+    """This is the serial number in the keys of the leader's current uploads. Its uploads with a
+    lower one may be deleted, unless `segments` lists them."""
 
     def has(self, key: str) -> bool:
         """Return whether the object `key` may be deleted. That is never so for an object in another
@@ -50,11 +53,11 @@ class RemoteGarbage(NamedTuple):
         return name.end <= self.log_start or (name.term, name.serial) < (self.term, self.serial)
 
     def has_or_is_foreign(self, key: str) -> bool:
-        """Return whether the object `key` is garbage, or belongs to another history of the log,
-        whose objects may have any term and serial.
+        """Return whether the object `key` is garbage, or is a segment that a diverged copy of the
+        log has uploaded. Unlike `has`, this also accepts unlisted segments of later terms.
 
-        Use this only after an operator has given those up, and if no later leader can have written
-        `key`.
+        Use this only after an operator has approved their deletion, and if no later leader of this
+        log can have written `key`.
         """
         name = parse_key(key)
         if name is None or (name.term, name.serial) == (self.term, self.serial):

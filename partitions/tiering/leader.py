@@ -1,16 +1,18 @@
-"""Runs the jobs of a tiered partition's leader in one term: upload, describe, delete.
+"""Runs the jobs of a tiered partition's leader in one term: it uploads segments, stores manifests
+that list them, and deletes objects that are no longer needed.
 
-Each is a job of its own, and they run side by side. So a store that refuses one kind of request, or
-a limit on one, does not stop the others. The leadership may end at any `await`.
+The jobs run side by side. So an object store that refuses or limits one kind of request does not
+stop the others. The leadership may end at any `await`.
 
 A segment passes through these steps. Each begins only when the one before is durable, so the
 records always have a copy that the log can find:
 
 1. Its data and index are uploaded (`_send`). If the leader fails now, they are garbage.
-2. An `Uploaded` entry that *names* the objects is committed (`_name`).
+2. An `Uploaded` entry is committed, which *names* the objects: it adds them to the log's list of
+   remote segments (`_name`).
 3. A manifest that lists the segment is stored (`_describe`).
 4. Local retention may delete the local copies (`safe_end`, `local_copies`).
-5. A committed trim moves the log start past the segment, and a manifest without it is stored.
+5. A committed entry moves the log start past the segment, and a manifest without it is stored.
 6. Its objects are deleted (`_sweep`).
 """
 
@@ -50,16 +52,18 @@ log = get_logger()
 
 SWEEP_INTERVALS_MIN: Final = 4
 SWEEP_INTERVALS_MAX: Final = 128
-"""A *sweep* lists the whole folder for garbage: when a term begins and after a failure, and then at
-growing distances, up to this many intervals. Requests that have failed, or are a former leader's,
-may still take effect."""
+"""A leader lists its partition's whole folder to find garbage (a *sweep*) when its term begins and
+after a failure. It repeats that with growing pauses, of up to this many times
+`remote.log.manager.task.interval.ms`, because failed uploads and those of a former leader may still
+arrive."""
 REPAIR_INTERVALS_MIN: Final = 2
 REPAIR_INTERVALS_MAX: Final = 128
-"""An object that is bad again after its repair waits longer for each further repair, up to this
-many intervals."""
+"""If a segment's object is lost or damaged again and again, the leader waits longer before each new
+upload of it, up to this many times `remote.log.manager.task.interval.ms`."""
 CLAIM_CHECKS: Final = 4
-"""Without owner tokens, a leader checks this many times for a clone's manifest within the time that
-a clone waits before it deletes."""
+"""At feature levels without owner tokens, a leader looks for manifests of other clusters this many
+times per `removal_wait_us`. So it notices a cluster that was started from copies of this one's
+disks before that cluster begins to delete objects."""
 BAD_MAX: Final = 1000
 """A leader remembers at most this many segments with a bad object: the newest, of which it may
 still have local copies."""
@@ -83,8 +87,8 @@ class _Repairs(NamedTuple):
 
 
 class TierLeader:
-    """Uploads, describes and deletes the objects of one partition, during one term of its
-    leader."""
+    """Runs tiered storage for one partition during one term of its leader: uploads segments, stores
+    the manifests that list them, and deletes unneeded objects."""
 
     def __init__(
         self, replica: PartitionReplica, prefix: str, facts: TopicFacts, around: Surroundings
@@ -110,12 +114,13 @@ class TierLeader:
         self.jobs = *own, *self._scrub.jobs
         self._serial = new_serial(replica, around)
         self._is_off = False
-        """This is true once tiering is confirmed to be off, and the log names no object any
-        more."""
+        """This is true once the controller has confirmed that tiering is off for the topic, and the
+        log's list of remote segments is empty."""
         self._turns_off = False
         self._namings = 0
-        """This counts the proposed entries that name objects and are not committed yet. Tiering is
-        not turned off while there are any, and none is proposed while `_turns_off` is set."""
+        """This counts the `Uploaded` entries that are proposed but not committed yet. They exclude
+        the entry that turns tiering off: that is not proposed while this is above 0, and they are
+        not proposed while `_turns_off` is set."""
         self._transfer: ObjectUpload | None = None
         self._restore: TieredRestore | None = None
         self._described: _Description | None = None
@@ -147,9 +152,9 @@ class TierLeader:
 
     @property
     def _may_upload(self) -> bool:
-        """Whether uploads may begin, which needs a stored manifest of the current serial. So a
-        successor never finds a manifest from before tiering was turned off, when the log names
-        objects again."""
+        """Whether this leader may upload segments now. It must first have stored a manifest in this
+        term, and since tiering was last turned off. Otherwise a later leader could find a manifest
+        from before tiering was turned off, beside a log that has new remote segments."""
         described = self._described
         is_described = described is not None and described.serial == self._serial
         return self._copies and self.claim.is_held and is_described and not self._turns_off
@@ -206,8 +211,9 @@ class TierLeader:
                 self._removals.want()
 
     def resume(self, stop_id: str) -> bool:
-        """Resume stopped uploads, and give up the objects that the log does not know. Return False,
-        and do nothing, unless `stop_id` identifies the present stop."""
+        """Resume uploads that were stopped because the object store has objects that the log does
+        not list, and have those objects deleted. Return False, and do nothing, unless `stop_id` is
+        the id of the current `UploadStop`."""
         if self.claim.stop is None or self.claim.stop.id != stop_id:
             return False
         self.claim.accepted = stop_id
@@ -244,9 +250,12 @@ class TierLeader:
         return self.leads and await Call[bool](begin)
 
     async def _name(self, segments: list[RemoteSegment], serial: int) -> bool:
-        """Commit an entry that names uploaded segments, and return whether that succeeded. If
-        tiering was turned off since their upload began at `serial`, they stay unnamed and become
-        garbage."""
+        """Commit an entry that adds uploaded segments to the log's list of remote segments, and
+        return whether that succeeded.
+
+        `serial` is the leader's serial number from when the uploads began. It has changed if
+        tiering was turned off since: the segments are then not added, and become garbage.
+        """
         if self._turns_off or serial != self._serial:
             return False
         self._namings += 1
@@ -317,7 +326,8 @@ class TierLeader:
         return _Description(self.facts, log_start, segments, self._serial, self._is_off)
 
     async def _describe(self) -> None:
-        """Write the manifest if it has changed. Only what it no longer names becomes garbage."""
+        """Store a new manifest of the partition in the object store, if its contents have changed.
+        Objects that it no longer lists may be deleted only after that."""
         wanted, writer = self._description(), self._writer
         if wanted == self._described:
             return
@@ -346,7 +356,8 @@ class TierLeader:
     # --- uploading
 
     async def _upload(self) -> bool:
-        """Upload the next segment, and name it. Those whose objects are bad come first."""
+        """Upload the next segment, and add it to the log's list of remote segments. Segments whose
+        objects are missing or damaged are uploaded again first. Return whether more may be due."""
         if not self._may_upload:
             return False
         if (bad := self._to_repair()) is not None:

@@ -1,4 +1,5 @@
-"""Local retention. A segment leaves the disks only after its objects were seen with their sizes."""
+"""Applies local retention to tiered partitions. A segment is deleted from the brokers' disks only
+after a check that the object store has its objects, with the right sizes."""
 
 from __future__ import annotations
 

@@ -1,7 +1,8 @@
-"""Checks that a new URL has every segment of this broker's replicas, before the store moves there.
+"""Checks that an object store at a new URL has every remote segment of this broker's replicas,
+before the cluster switches to that URL.
 
-That may take longer than a request may wait. The comparison then goes on, and the next request
-takes over what it has found.
+The check may take longer than the operator's request may wait. It then goes on in the background,
+and the operator's next request picks up its progress.
 """
 
 from __future__ import annotations
@@ -18,12 +19,13 @@ from raftlog.tasks import run
 AT_ONCE: Final = 4
 """This many partitions are compared at the same time."""
 KEPT_US: Final = 15 * 60 * 1_000_000
-"""The result of a comparison that outlasted its request stays valid for this time after its end."""
+"""If the check of an object store at a new URL outlasts the request that started it, a repeated
+request may reuse its result for this long after it has ended."""
 
 
 class MoveCheck:
-    """Checks that the object store at a new URL has the segments of this broker's logs. Its
-    messages are worded to follow "broker N"."""
+    """Checks that the object store at a new URL has the remote segments of this broker's logs. Its
+    messages have no subject, because the caller puts "broker N" before them."""
 
     def __init__(self, reactor: Reactor, present: ObjectStore, new: ObjectStore) -> None:
         self._reactor = reactor
@@ -42,14 +44,16 @@ class MoveCheck:
 
     @property
     def is_outdated(self) -> bool:
-        """Whether the comparison has ended, and a further request must not reuse its result."""
+        """Whether the check of the new object store has ended, and a further request must start a
+        new one. Only a check that outlasted its request may be reused, for KEPT_US."""
         if self._workers or self._ended_us is None:
             return False
         return not self._is_long or self._reactor.now_us() > self._ended_us + KEPT_US
 
     def compare(self, logs: Iterable[RemoteList], done: Callable[[str], None]) -> None:
-        """Start the comparison, or join the running one. At its end, only the latest caller's
-        `done` is called: with the problem, or with "" if the new store has everything."""
+        """Start checking that the new object store has all segments in `logs`, or join the check
+        that is running. At its end, only the latest caller's `done` is called: with a description
+        of the problem, or with "" if nothing is missing."""
         self._done, self._has_advanced = done, False
         if not self._workers:
             named = [each for each in logs if each]
@@ -59,8 +63,9 @@ class MoveCheck:
                 run(self._compare_all(waiting), self._ended, ObjectStoreError)
 
     def postpone(self) -> str:
-        """Keep the comparison for a later request, because the present one cannot wait any longer.
-        Return a message for that request, or "" if the store has not answered meanwhile."""
+        """Let the check of the new object store go on in the background, because the operator's
+        request cannot wait any longer. Return a message for the operator with the progress or the
+        problem so far, or "" if there was no progress since the request began."""
         self._is_long = True
         if self._problem or self._doubts:
             return self._problem or self._doubts[0]
@@ -95,8 +100,8 @@ class MoveCheck:
             self._compared[folder], self._has_advanced = end, True
 
     async def _is_lost(self, segment: RemoteSegment) -> bool:
-        """Return whether the present store lacks the segment too, so that the move cannot lose
-        it."""
+        """Return whether a segment that the new object store lacks is missing or damaged in the
+        present store too. Switching to the new store then loses nothing."""
         try:
             return bool(await fault_of(self._present, segment))
         except ObjectStoreError:

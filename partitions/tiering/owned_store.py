@@ -1,4 +1,5 @@
-"""The object store as the jobs of tiered storage see it: only its owner can change it."""
+"""Wraps the object store, so that writes and deletions fail unless this cluster owns its folder
+there. That keeps a cluster that runs on copied disks from changing the original's objects."""
 
 from __future__ import annotations
 

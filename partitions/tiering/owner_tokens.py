@@ -79,8 +79,8 @@ async def store_token(store: ObjectStore, folder: str, token: OwnerToken) -> Non
 
 
 async def remove_tokens_below(store: ObjectStore, folder: str, kept: OwnerToken) -> None:
-    """Delete the tokens below `kept` that are in the first page of the listing. Raises
-    ObjectStoreError."""
+    """Delete the owner tokens in `folder` that are older than `kept`. One call only handles the
+    first page of the folder's listing. Raises ObjectStoreError."""
     keys, _ = await page_of(store, folder, "")
     if older := [key for key in keys if (_parse(folder, key) or kept) < kept]:
         await Call[None](partial(store.delete, older))
@@ -96,11 +96,11 @@ def _parse(folder: str, key: str) -> OwnerToken | None:
 
 
 def is_known(token: OwnerToken, own: OwnerTokenSet | None, url: str | None) -> bool:
-    """Return whether a stored token belongs to the cluster whose metadata has the record `own`, and
-    whose object store is now at `url`.
+    """Return whether an owner token from the object store is this cluster's own. `own` is the
+    cluster's metadata record of its last two tokens, and `url` the store's present URL.
 
-    The record's previous token counts too, because its newest may not be stored yet. After a move,
-    the new URL has the token from the time when the objects were copied.
+    Both of those tokens count, because the newer may not be stored yet. If the store has moved to
+    another URL since, an older token counts too: it was copied there with the other objects.
     """
     if own is None:
         return False

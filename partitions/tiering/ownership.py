@@ -1,22 +1,25 @@
-"""Whether this cluster may change its folder in the object store.
+"""Decides whether this cluster may change its folder in the object store.
 
-A clone has the original's cluster id and settings, and so the same folder. To tell them apart, the
-controller regularly commits a new random token, and then stores it. A copy of the brokers'
-directories soon lacks the stored token. Such a cluster writes and removes nothing, until an
-operator takes over. So does one whose recovery id has changed since its last token.
+A *clone*, a cluster that was started from copies of another's disks, has the original's cluster id
+and settings, and so the same folder. To tell them apart, the controller regularly commits a new
+random *owner token* to the metadata, and then writes it to the object store. So a clone soon finds
+a token there that its metadata lacks. It then writes and deletes nothing, until an operator takes
+the folder over. The same holds for a cluster that was recovered by force or restored since its last
+token.
 
-A fresh copy still knows the token, as a restarted cluster does. Three rules are for that case:
+A fresh clone still knows the stored token, just as a restarted cluster does. Three rules cover that
+case:
 
-- After a start, a cluster writes only when the token has stayed the same for some of its intervals.
-  An original that runs renews it meanwhile.
-- For some minutes more, nothing is removed.
-- If an original that runs has missed its turn, it takes the folder back.
+- After a start, a cluster writes only when the token has stayed the same for several renewal
+  intervals. A running original would have renewed it meanwhile.
+- For some minutes more, the cluster deletes nothing.
+- If a running original was too slow to renew the token, it takes the folder back.
 
-A copy has all of the metadata, but not a broker's memory. So a broker learns that these waits are
+A clone has all of the metadata, but not a broker's memory. So a broker learns that these waits are
 over only from its own clock, or from a token that is committed after it has registered.
 
-Below the feature level of tokens, only the wait before removals applies, and any stored token is
-another cluster's.
+At feature levels without owner tokens, only the wait before deletions applies, and any stored token
+is another cluster's.
 """
 
 from __future__ import annotations
@@ -54,13 +57,15 @@ log = get_logger()
 
 INTERVAL_US_MIN: Final = 100_000
 INTERVAL_US_MAX: Final = 10_000_000
-"""The owner token is renewed at the interval of tiered storage, but within these two bounds."""
+"""The token by which a cluster proves that it owns its folder in the object store is renewed every
+`remote.log.manager.task.interval.ms`, but that interval is clamped to these two bounds."""
 START_INTERVALS: Final = 3
 ACTIVE_US: Final = 6 * INTERVAL_US_MAX
-"""A stored token that is younger than this shows that its cluster may still be running."""
+"""If the owner token in the object store was written less than this long ago, the cluster that
+wrote it may still be running."""
 LISTINGS_MAX: Final = 3
-"""One check of ownership lists the tokens at most this often, if the cluster's own token changes
-during each listing."""
+"""A check of who owns the object store's folder lists the owner tokens again if this cluster has
+renewed its own token during the listing. It fails after this many listings."""
 
 OnDone = Callable[[bool], None]
 _UNKNOWN: Final = "the object store has the token of another cluster with the same id"
@@ -70,7 +75,8 @@ _NO_CONTROLLER: Final = "without a controller, it is unknown which cluster owns 
 
 
 class ClusterAccess(NamedTuple):
-    """What tiered storage uses of the metadata quorum."""
+    """The facts and callbacks through which tiered storage reads and changes the cluster's
+    metadata."""
 
     cluster_id: str
     recovery: str
@@ -130,19 +136,21 @@ class Ownership:
         self._wakeup = Wakeup(reactor)
         self._has_begun = self._is_needed = self._is_tidying = False
         self._first: OwnerTokenSet | None = None
-        """This was the cluster's token when this broker registered."""
+        """This is the owner token that the cluster's metadata had when this broker registered."""
         self._seen: OwnerTokenSet | None = None
         self._compared_us: int | None = None
         """This is when the last listing began that showed no other owner."""
         self._unopposed_us: int | None = None
-        """Since this time, every listing has shown no other owner."""
+        """Since this time, no listing of the owner tokens has shown another cluster as the owner.
+        It is None before the first listing, and while another cluster is the owner."""
         self._writes_us: int | None = None
-        """Since this time, this broker has been allowed to write."""
+        """Since this time, this broker has been allowed to write to the object store; None if it is
+        not."""
         self._has_waited = False
         """This is true once the wait before deletions is over, or if none was needed."""
         self._held: tuple[int, str] | None = None
-        """These are the token's generation and the store's URL at the last time that this broker
-        saw its cluster as the owner."""
+        """These are the owner token's generation (which rises with each take-over) and the object
+        store's URL, as of the last time that this broker saw its cluster as the owner."""
         self._askers: list[Done] = []
 
     @property
@@ -152,19 +160,22 @@ class Ownership:
 
     @property
     def may_write(self) -> bool:
-        """Whether this broker may write to the object store, as of the last listing of the tokens.
-        `confirm` makes sure that the listing is recent."""
+        """Whether this broker may write to the object store: its last check has shown that no other
+        cluster owns the folder, and the wait after a start is over. That check may be old;
+        `confirm` makes sure that it is recent."""
         return self._unopposed_us is not None and self._has_started()
 
     @property
     def may_remove(self) -> bool:
-        """Whether this broker may also delete objects. That waits longer after a start, because
-        this cluster may be a clone whose original needs them."""
+        """Whether this broker may delete objects from the object store. After a start that is
+        allowed some minutes later than writing, because this cluster may run on copies of the disks
+        of another one, which still needs the objects."""
         return self.may_write and self._is_established()
 
     def _has_started(self) -> bool:
-        """Return whether the wait after a start is over: the controller has committed a new token
-        since this broker registered, or the cluster has none."""
+        """Return whether a broker that has just started has waited long enough to write to the
+        object store. That is so once the controller has committed a new owner token since the
+        broker registered, or if the cluster has no token."""
         own = self._cluster.image().owner_token
         return self._has_begun and (own is None or own != self._first)
 
@@ -179,8 +190,8 @@ class Ownership:
         return max(INTERVAL_US_MIN, min(self._limits().interval_us, INTERVAL_US_MAX))
 
     def image_changed(self) -> None:
-        """React to new metadata. Call this for each change, once the image has this process's
-        registration."""
+        """Update the ownership from the cluster's metadata. Call this after each change of the
+        metadata, from the one that contains this broker process's registration on."""
         image = self._cluster.image()
         own, was_needed = image.owner_token, self._is_needed
         self._is_needed = bool(image.remote_topics)
@@ -208,8 +219,9 @@ class Ownership:
             self._on_change()
 
     def confirm(self, done: Done) -> None:
-        """Call back with None if this broker may write, by a listing that is younger than one
-        interval. An error is never reported before this call has returned."""
+        """Check that this broker may write to the object store, and call `done` with None if so, or
+        else with an error. The owner tokens are listed again if the last listing is older than
+        their renewal interval. An error is never reported before this call has returned."""
         if self.may_write and self._is_fresh():
             done(None)
             return
@@ -286,8 +298,9 @@ class Ownership:
     # --- renewing
 
     async def _work(self) -> None:
-        """Check and renew the token periodically. A broker that may write, and is not the
-        controller, checks only before its writes."""
+        """Check periodically which cluster owns the object store's folder, and on the controller
+        renew the owner token. Other brokers skip the check once they may write; they then check
+        before their writes instead."""
         while True:
             failure = ""
             if self._is_needed and (self._cluster.is_controller() or not self.may_write):
@@ -311,29 +324,33 @@ class Ownership:
             await self._replace(own, other, other.generation + 1, may_remove=True)
 
     def _has_given_way(self) -> bool:
-        """Return whether the token has stayed unchanged for so long that a running original of this
-        cluster would have renewed it."""
+        """Return whether this newly started cluster has waited long enough to rule out that it is a
+        copy of a running cluster, which would have renewed the owner token meanwhile."""
         assert self._compared_us is not None and self._unopposed_us is not None
         return self._compared_us - self._unopposed_us >= self._start_wait_us()
 
     def _start_wait_us(self) -> int:
-        """Return how long to wait for an original's renewal. The interval comes from the token's
-        record, because a clone's settings may differ from the original's."""
+        """Return how long a newly started cluster watches the owner token, in case it is a copy of
+        a running cluster that renews the token. The renewal interval comes from the token's
+        metadata record, because a copy's settings may differ from the original's."""
         return 0 if self._first is None else START_INTERVALS * self._first.interval_ms * 1000
 
     def _was_displaced_by(self, other: OwnerToken) -> bool:
-        """Return whether the token `other` is a clone's, from which the folder should be taken
-        back.
+        """Return whether the owner token `other` was written by a cluster that runs on copies of
+        this one's disks, so that this cluster should take the object store's folder back.
 
-        That is so if this broker has not restarted since its cluster was the owner. An operator's
-        take-over has a higher generation, and is respected.
+        That is so if this broker has not restarted since its own cluster was the owner. A take-over
+        by an operator raises the token's generation, and is respected.
         """
         is_held = self._held == (other.generation, self._cluster.url())
         return is_held and self._has_waited
 
     async def _renew(self, own: OwnerTokenSet | None, stored: Stored) -> None:
-        """Commit and store the next token. The last one is stored first if need be: a record has
-        only two tokens, so the cluster would not recognize an older stored one as its own."""
+        """Commit the next owner token to the metadata, and write it to the object store.
+
+        If the store lacks the current token, that is written first. The metadata keeps only the
+        last two tokens, so the cluster would not recognize an older one in the store as its own.
+        """
         last = None if own is None else OwnerToken.of(own)
         if last is not None and last != stored.newest:
             await store_token(self._store, self._folder, last)
@@ -356,8 +373,9 @@ class Ownership:
         *,
         may_remove: bool,
     ) -> bool:
-        """Commit a token that follows `last`, and store it. False unless `own` was the cluster's
-        record until then. Raises ObjectStoreError."""
+        """Commit the owner token that follows `last`, and write it to the object store. Return
+        False if it was not committed, for example because the metadata's token is no longer `own`.
+        Raises ObjectStoreError."""
         record = OwnerTokenSet(
             generation=generation,
             number=0 if last is None else last.number + 1,
@@ -378,8 +396,12 @@ class Ownership:
     # --- at an operator's word
 
     async def take_over(self, *, is_trial: bool, is_forced: bool) -> TakeOver:
-        """Become the owner, unless another one seems to run and `is_forced` is false. The cluster
-        must have tokens. Raises ObjectStoreError."""
+        """Make this cluster the owner of its folder in the object store, at an operator's request.
+
+        Nothing is changed with `is_trial` (a dry run), or if the present owner seems to be running
+        and `is_forced` is false. The feature level must allow owner tokens. Raises
+        ObjectStoreError.
+        """
         cluster = self._cluster
         if not await Call[bool](cluster.catch_up):
             raise ObjectStoreUnavailable(_NO_CONTROLLER)

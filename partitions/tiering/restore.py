@@ -1,8 +1,9 @@
-"""A leader's part in `quorate topic restore`: copy the source's objects, and name the copies.
+"""Carries out `quorate topic restore` on a partition's leader: copies the segments of a source
+partition within the object store, and adds the copies to the log's list of remote segments.
 
-The log was created at the end of the restored offsets, and its list of remote segments says how far
-the work is. So a new leader goes on from there. A copy's key follows from its source alone: whoever
-writes it, however late, writes the same bytes. The source is only read. A copy is named only after
+The log was created at the end of the restored offsets, and that list shows how far the work is. So
+a new leader goes on from there. A copy's key depends on its source alone: whoever writes it,
+however late, writes the same bytes. The source is only read. A copy is added to the list only after
 all its bytes were read back and checked.
 """
 
@@ -34,7 +35,8 @@ AT_ONCE: Final = 3
 """A partition copies this many segments at the same time."""
 CHUNKS_PER_READ: Final = 4
 TERM: Final = 0
-"""The keys of restored copies have this term. No leader has it, so no upload has such a key."""
+"""An object's key has the Raft term of the leader that uploaded it. Objects that a restore has
+copied get this term instead. No leader has it, so they never collide with an upload."""
 
 
 async def waiting_restore(around: Surroundings, folder: str) -> str:
@@ -65,7 +67,8 @@ async def waiting_restore(around: Surroundings, folder: str) -> str:
 
 
 class TieredRestore:
-    """Copies the source's segments into one restored partition, during one term of its leader."""
+    """Restores one partition from tiered storage, by copying the source partition's remote segments
+    into its own folder. An instance serves one term of the partition's leader."""
 
     def __init__(self, replica: PartitionReplica, prefix: str, store: ObjectStore) -> None:
         self._replica = replica
@@ -81,8 +84,9 @@ class TieredRestore:
         is checked there before it is copied again."""
 
     async def copy_next(self) -> list[RemoteSegment]:
-        """Copy and verify the next few segments, and return the copies that continue the log's
-        list. Raises ObjectStoreError."""
+        """Copy and verify the source partition's next few segments. Return the copies up to the
+        first that has failed, which the caller adds to the log's remote segments. Raises
+        ObjectStoreError."""
         try:
             sources = await self._next()
             self._unchecked = {s: at for s, at in self._unchecked.items() if s in sources}

@@ -1,9 +1,10 @@
-"""Shares out a broker's requests to the object store: a few jobs at a time, each in its turn.
+"""Schedules a broker's jobs of tiered storage, so that only a few use the object store at a time.
 
-Each kind of work has a queue of its own, so none waits for another. A job that has failed pauses
-without a slot, longer with each failure. Such jobs then share half of their queue's slots, and
-are spread out while nothing of their kind succeeds. So a store that is gone or throttles gets a few
-requests in an interval, however many partitions wait, and jobs that are stuck hold up no others.
+Each kind of work, such as uploads or deletions, has its own queue and its own limit of concurrent
+jobs, so no kind waits for another. A job that has failed backs off, longer with each failure, and
+does not count against that limit meanwhile. Retries may use only half of the limit, and are spaced
+out while no job of their kind succeeds. So a store that is down or throttles gets only a few
+requests at a time, however many partitions wait, and jobs that are stuck hold up no others.
 """
 
 from __future__ import annotations
@@ -67,25 +68,26 @@ class Job:
     def __init__(
         self, scheduler: Scheduler, name: str, turn: Callable[[], Coroutine[Any, Any, bool]]
     ) -> None:
-        """`turn` does a bounded part, and returns whether there is more to do at once. It raises
-        ObjectStoreError."""
+        """Create a job, which the scheduler runs by calling `turn`. Each call does a bounded part
+        of the work, and returns whether more is due at once, or raises ObjectStoreError."""
         self.name = name
         self.turn = turn
         self.problem = ""
-        """This is the error of the job's last turn; empty if that succeeded."""
+        """This is the error with which the job's last run has failed; empty if it succeeded."""
         self.failures = 0
         """This counts the job's consecutive failures, up to DOUBLINGS_MAX."""
         self.is_wanted = False
         self._scheduler = scheduler
 
     def want(self) -> None:
-        """Request a turn that begins after this call. A backoff after a failure is not cut
-        short."""
+        """Ask the scheduler to run the job, once more if it is running now. A backoff after a
+        failure is not cut short."""
         self.is_wanted = True
         self._scheduler.add(self)
 
     def cancel(self) -> None:
-        """Cancel further turns until the next `want`. A running turn is not interrupted."""
+        """Keep the job from running again until the next `want`. A run in progress is not
+        interrupted."""
         self.is_wanted = False
         self._scheduler.discard(self)
 
@@ -102,7 +104,8 @@ class Scheduler:
         slots: Callable[[], int] = lambda: AT_ONCE,
         rate: Callable[[], int] = lambda: 0,
     ) -> None:
-        """`rate` limits the bytes per second that are given to `spend`; 0 is no limit."""
+        """Create the scheduler for one `kind` of job. `slots` returns how many jobs may run at
+        once, and `rate` how many bytes per second they may transfer together, or 0 for no limit."""
         self._reactor = reactor
         self._kind = kind
         self._queues = queues
@@ -118,19 +121,19 @@ class Scheduler:
         """This counts the consecutive failures of all jobs of this kind together."""
         self._retried_us = 0
         self._owed = self._owed_us = 0
-        """`_owed` millionths of a byte were transferred ahead of the rate limit, as of
-        `_owed_us`."""
+        """The jobs are ahead of their rate limit by `_owed` millionths of a byte, as of the time
+        `_owed_us`. Further transfers wait until the limit has caught up."""
         self._timer: Timer | None = None
         self._timer_us = 0
 
     def add(self, job: Job) -> None:
-        """Queue a job for a turn, unless it is running or backing off."""
+        """Queue a job to be run, unless it is running or backing off."""
         if job not in self._running and job not in self._pausing:
             self._waiting[job.failures][job] = None
             self._start_after(0)
 
     def discard(self, job: Job) -> None:
-        """Take a job out of the queue, and cancel its backoff. A running turn continues."""
+        """Take a job out of the queue, and cancel its backoff. A run in progress continues."""
         self._waiting[job.failures].pop(job, None)
         if job in self._running:
             self._running[job] = False
@@ -138,20 +141,21 @@ class Scheduler:
             self._pausing.pop(job).cancel()
 
     def spend(self, size: int) -> None:
-        """Count a transfer of `size` bytes against the rate limit, which delays the next turn."""
+        """Count a transfer of `size` bytes against the rate limit, which delays the start of the
+        next job."""
         self._repay()
         self._owed += size * 1_000_000
 
     async def pace(self, size: int) -> None:
         """Wait until the rate limit has caught up with earlier transfers, and then count `size`
-        bytes. A long turn calls this before each transfer."""
+        bytes. A job that makes many transfers in one run calls this before each."""
         while wait_us := min(self._repay(), self._queues.limits().interval_us):
             await sleep(self._reactor, wait_us)
         self.spend(size)
 
     def _repay(self) -> int:
-        """Credit the time that has passed, and return the microseconds until the rate allows
-        more."""
+        """Subtract what the rate limit has allowed since the last call from the bytes that were
+        transferred ahead of it. Return the microseconds until the next transfer may begin."""
         now_us, rate = self._reactor.now_us(), self._rate()
         repaid = (now_us - self._owed_us) * rate if rate else self._owed
         self._owed, self._owed_us = max(0, self._owed - repaid), now_us
@@ -168,8 +172,8 @@ class Scheduler:
             self._timer, self._timer_us = self._reactor.call_at(when_us, self._start), when_us
 
     def _start(self) -> None:
-        """Start at most one turn in this pass of the event loop, so that thousands of jobs with
-        nothing to do cannot hold it up."""
+        """Start the next waiting job, if the limits allow. Only one starts in each iteration of the
+        event loop, so that thousands of jobs with nothing to do cannot hold the loop up."""
         self._timer = None
         if len(self._running) >= self._slots():
             return
@@ -268,7 +272,7 @@ class Queues:
         self.counters.objects_removed += len(keys)
 
     def failed(self, job: Job) -> None:
-        """Count a job's failed turn, and log a warning unless one was logged recently."""
+        """Count a failed run of a job, and log a warning unless one was logged recently."""
         self.counters.failed_turns += 1
         if self._warnings.may():
             self._has_warned = True

@@ -1,8 +1,10 @@
-"""Finds missing and damaged objects before a consumer does, and while a local copy may be left.
+"""Finds missing and damaged objects in tiered storage before a consumer does, and while a local
+copy may be left to repair them.
 
-The *audit* compares listings with the log's list, which costs a request for 500 segments. It also
-looks whether bad objects are back. The *scrub* reads every byte, slowly, and compares checksums. It
-begins at a random segment in each term, so that all are read in time although leaders change.
+There are two checks. The *audit* compares the object store's listing with the log's list of remote
+segments, which costs one request for 500 segments. It also checks whether bad objects are intact
+again. The *scrub* reads every byte, slowly, and compares checksums. Each new leader begins it at a
+random segment, so that all are read eventually although leaders change.
 """
 
 from __future__ import annotations
@@ -28,16 +30,19 @@ from raftlog.backoff import Backoff
 from raftlog.tasks import Call
 
 FIRST_INTERVALS: Final = 20
-"""The first audit and the first scrub begin this many intervals after the start of a term."""
+"""A new leader first checks its partition's objects for loss and damage after this many times
+`remote.log.manager.task.interval.ms`."""
 AUDIT_INTERVALS: Final = 128
 SCRUB_INTERVALS: Final = 20_000
-"""These many intervals pass between two audits, and between two scrubs: by default about an hour,
-and a week."""
+"""A leader checks the sizes of its partition's objects (an audit) every AUDIT_INTERVALS, and their
+checksums (a scrub) every SCRUB_INTERVALS. The unit is `remote.log.manager.task.interval.ms`, so by
+default that is about every hour, and every week."""
 RECHECK_INTERVALS: Final = 2
-"""Bad objects are checked again after this many intervals. The pause doubles, up to
-AUDIT_INTERVALS."""
+"""Missing or damaged objects are checked again after this many times
+`remote.log.manager.task.interval.ms`. The pause then doubles, up to AUDIT_INTERVALS."""
 REQUEST_BYTES: Final = 64 * 1024
-"""Each request counts as at least this many bytes against the scrub's rate limit."""
+"""When objects are read in the background to verify their checksums, each request counts as at
+least this many bytes against the rate limit."""
 
 
 class RemoteScrub:
@@ -52,8 +57,11 @@ class RemoteScrub:
         bad: dict[RemoteSegment, str],
         found_bad: Callable[[RemoteSegment, str], None],
     ) -> None:
-        """`found_bad` must add a segment to `bad`. This class removes those that are intact
-        again."""
+        """Create the jobs that check a partition's objects while `leads()` is true.
+
+        They call `found_bad` with each segment whose object is missing or damaged, and that must
+        add the segment to `bad`. They remove it from `bad` when it is intact again.
+        """
         name, queues = f"{replica.topic}-{replica.partition}", around.queues
         self._audits = Job(queues.audits, name, self._audit)
         self._scrubs = Job(queues.scrubs, name, self._scrub)
@@ -67,18 +75,19 @@ class RemoteScrub:
         self._recheck_us = 0
         self._recheck_intervals = Backoff(2 * RECHECK_INTERVALS, AUDIT_INTERVALS)
         self._listed = 0
-        """The current audit has compared the segments below this offset."""
+        """The running check of the objects' sizes has covered the segments below this offset."""
         self._ranges: list[tuple[int, int]] = []
-        """The current scrub has yet to read these ranges of offsets."""
+        """The running check of the objects' checksums has yet to read these ranges of offsets."""
         self._chunks: dict[RemoteSegment, range] = {}
-        """This maps each damaged segment to the chunk in which the scrub found damage; to an empty
-        range for the index."""
+        """This maps each damaged segment to a range with the number of the chunk whose checksum was
+        wrong. The range is empty if the segment's index object is damaged."""
 
     def _after(self, intervals: int) -> int:
         return self._around.reactor.now_us() + intervals * self._around.queues.limits().interval_us
 
     def look(self) -> None:
-        """Schedule the audit and the scrub if they are due. Call this periodically."""
+        """Schedule the checks of the objects' sizes and of their checksums, if they are due. Call
+        this periodically."""
         now_us = self._around.reactor.now_us()
         self._chunks = {each: at for each, at in self._chunks.items() if each in self._bad}
         if not self._bad:
@@ -94,7 +103,8 @@ class RemoteScrub:
         return self._leads() and self._around.queues.limits().scrub_bytes_per_second > 0
 
     async def _audit(self) -> bool:
-        """Compare a page of the listing with the log's list."""
+        """Check that the next remote segments appear with the right sizes in one page of the object
+        store's listing. Return whether more are to be checked."""
         now_us, store = self._around.reactor.now_us(), self._around.store
         if self._leads() and now_us >= self._recheck_us:
             await self._recheck()

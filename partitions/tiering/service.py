@@ -44,12 +44,14 @@ class Tiering:
         self.queues = around.queues
         self.ownership = around.ownership
         self.leaders: dict[int, TierLeader] = {}
-        """These are the jobs of each led partition, by Raft group. A leader may have been deposed
-        since the last `look`."""
+        """This has the `TierLeader` of each tiered partition that this broker leads, by Raft group.
+        It may still have some whose leadership has ended since the last `look`."""
         self.deleted: dict[bytes, DeletedTopic] = {}
-        """On the controller, these empty the folders of deleted topics, by topic id."""
+        """On the controller, this maps the id of each deleted tiered topic to the job that deletes
+        its objects."""
         self._local: dict[int, LocalCopies] = {}
-        """These apply local retention to each tiered replica, by Raft group."""
+        """This maps the Raft group of each tiered replica to the job that applies its local
+        retention."""
         self._around = around
         self._manager = manager
         self._cluster = cluster
@@ -180,7 +182,8 @@ class Tiering:
 
     def resume(self, topic_id: bytes, partition: int, stop_id: str) -> bool:
         """Resume a partition's stopped uploads, at an operator's request. Return False unless this
-        broker leads the partition, and `stop_id` identifies its present stop."""
+        broker leads the partition, and `stop_id` is the id of the `UploadStop` that reports why
+        they are stopped."""
         replica = self._manager.replica(topic_id, partition)
         leader = None if replica is None else self._leading(replica)
         return leader is not None and not self.ownership.refusal and leader.resume(stop_id)
@@ -203,8 +206,8 @@ class Tiering:
         return [*found.values()]
 
     def _with_damage(self) -> list[PartitionReplica]:
-        """Return the replicas that have a bad object. Also forget the damage that reads have found
-        in segments which no log names any more."""
+        """Return the replicas that have a missing or damaged object in tiered storage. Also forget
+        the damage that reads have found in segments which have left their log since."""
         damage = self._manager.remote.damage
         found = {each.replica: None for each in self.leaders.values() if each.leads and each.bad}
         for folder in sorted(damage):
@@ -305,7 +308,8 @@ class Tiering:
         )
 
     def remote_lists(self) -> list[RemoteList]:
-        """Return the remote segments of each replica here, since a partition may have no leader."""
+        """Return the list of remote segments of each replica that runs on this broker. Followers
+        are included, because a partition may have no leader."""
         return [replica.log.tier.segments for replica in self._manager.running()]
 
     def led(self, topic_id: bytes) -> list[PartitionReplica]:

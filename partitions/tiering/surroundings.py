@@ -1,4 +1,5 @@
-"""What the jobs of tiered storage use of their broker."""
+"""Bundles the parts of a broker that its jobs of tiered storage need, such as the object store and
+the cluster's metadata."""
 
 from __future__ import annotations
 
