@@ -22,8 +22,9 @@ SECOND: Final = 1_000_000_000
 STUCK_S: Final = 20
 """A system counts as stuck after writes have failed for this many seconds without a fault."""
 LAST_READS_S: Final = 90
-"""The final reads count as stuck after this many seconds, which is longer than it takes to read all
-that a run wrote. Clients poll up to `queue.IDLE_POLLS_MAX` times for lost records."""
+"""The reads at the end of a test count as stuck if they are still running this many seconds after
+the last write began. That is longer than it takes to read all that a test wrote, even for a client
+that polls `queue.IDLE_POLLS_MAX` times for lost records."""
 PENDING_S: Final = 1
 """A write that has not completed counts as failed after this many seconds."""
 IDLE_S: Final = 1
@@ -31,7 +32,9 @@ IDLE_S: Final = 1
 
 
 class Row(NamedTuple):
-    """This reports the worst key's outage for one set of faults. None means it did not recover."""
+    """This is one row of the availability report: the longest outage of any key during a set of
+    simultaneous faults, and after their heal. A duration of None means that writes did not
+    recover."""
 
     fault: str
     whom: str
@@ -41,14 +44,17 @@ class Row(NamedTuple):
 
 
 def judge(history: Iterable[Op]) -> Verdict:
-    """Check that any workload recovers. The figure `availability` has a `Row` per set of faults."""
+    """Check that the system accepts writes again after faults, in the history of any workload. The
+    verdict's statistic `availability` lists the outages, with one `Row` for each set of
+    simultaneous faults."""
     recovery = Recovery()
     recovery.read(history)
     return recovery.verdict()
 
 
 class _Failures(NamedTuple):
-    """This is a run of failed writes of a key, from the first invocation to the last completion."""
+    """This describes consecutive failed writes of one key: when the first was invoked, when the
+    last completed, and how many there were."""
 
     begun: int
     ended: int
@@ -59,9 +65,11 @@ class _WritesSince:
     """This measures each key's outages from one moment on: the start of a fault, or its heal."""
 
     def __init__(self, moment: int, invoked_since: int) -> None:
-        """Count completions as a success only for writes invoked at `invoked_since` or later.
+        """Measure outages from the time `moment` on. A successful write is ignored if it was
+        invoked before `invoked_since`.
 
-        When a fault begins, earlier writes may already be done, with only the response outstanding.
+        Such a write may have been done before the fault began, with only its response outstanding,
+        so it does not show that the system is available.
         """
         self._moment = moment
         self._invoked_since = invoked_since
@@ -76,11 +84,11 @@ class _WritesSince:
         self._longest_gap = 0
         """This is the longest time for which clients tried a key between two successful writes."""
         self._failures: dict[Hashable, _Failures] = {}
-        """This has each key's current run of failures, which ends if clients move on to other
-        keys."""
+        """This maps each key to its current series of consecutive failed writes. A series ends with
+        a success, or when the clients stop trying that key and write others."""
         self._longest_left = 0
-        """This is the longest run of failures that clients abandoned before the key's first
-        success."""
+        """This is the longest time, in nanoseconds, for which clients tried in vain to write a key
+        and then moved on to other keys. It only covers keys that had no successful write yet."""
 
     def succeed(self, invoke: Op, keys: list[Hashable], ended: int) -> None:
         """Record a successful write of the keys, and the length of any outage that it ends."""
@@ -122,11 +130,12 @@ class _WritesSince:
                 self._failures[key] = _Failures(min(first, begun), ended, attempts + 1)
 
     def _end_if_left(self, key: Hashable, now: int, *, is_last: bool) -> None:
-        """End the key's run of failures if clients moved on to other keys, so that time is not
-        counted.
-
-        `is_last` means that no further failure follows. A single failure is then an abort, not an
+        """End the key's series of failed writes if the clients have stopped trying it and have
+        written other keys since. The time in which nobody tried the key then does not count as an
         outage.
+
+        `is_last` means that the series gets no further failure. A series of one failure is then
+        taken for an aborted write, and ends without the usual wait of IDLE_S.
         """
         begun, ended, attempts = self._failures[key]
         is_left = now - ended >= IDLE_S * SECOND or (is_last and attempts == 1 and now > ended)
@@ -138,9 +147,11 @@ class _WritesSince:
                 self._longest_left = max(self._longest_left, ended - self._tried.pop(key))
 
     def failing(self) -> dict[Hashable, float]:
-        """Return the keys that accept no writes, with the seconds for which attempts have failed.
+        """Return the keys whose latest writes have failed, each with the seconds from its first
+        failed attempt to its last.
 
-        A key that was last tried before any key's first success is left out: it may have recovered.
+        A key is left out if clients last tried it before the first successful write to any key,
+        because it may have recovered unnoticed.
         """
         recovered = min(self._took.values(), default=0)
         return {
@@ -181,12 +192,14 @@ class _FaultSet:
 
     began: list[tuple[str, Any]] = field(default_factory=list)
     since: _WritesSince | None = None
-    """This measures the writes from the latest fault until the heal begins."""
+    """This measures the write outages from the start of the latest fault until the heal begins. It
+    is None outside that period."""
     without_writes_s: float | None = None
     healed: _WritesSince | None = None
 
     def end(self, now: int) -> None:
-        """Stop measuring the faults' outage, because the heal begins."""
+        """Stop measuring the write outage that these faults cause, and store its length. Call this
+        when the nemesis begins to heal them."""
         if self.since is not None:
             self.without_writes_s = self.since.longest_s(now)
             self.since = None
@@ -206,10 +219,11 @@ class Recovery:
     def __init__(self, expects: Expects = UNDECLARED) -> None:
         self._expects = expects
         self.fault_sets = [_FaultSet(healed=_WritesSince(0, 0))]
-        """The first item stands for the time before any fault, when a system may be stuck too."""
+        """This has one item for each set of simultaneous faults, in order of time. An extra first
+        item stands for the time before any fault, when a system may be stuck too."""
         self._open: dict[int | str, tuple[Op, list[Hashable]]] = {}
-        """This has each process's open invocation and the keys that it writes, followed by
-        `WHOLE`."""
+        """This maps each process to its operation in progress and the keys that it writes. For a
+        write, the keys end with `WHOLE`, the pseudo-key for the system as a whole."""
         self._written = 0
         """This is the time at which the last write was invoked."""
         self._now = 0
@@ -247,8 +261,11 @@ class Recovery:
         return [since for since in (last.since, last.healed) if since is not None]
 
     def _disturb(self, op: Op) -> None:
-        """Process a line of the nemesis. A fault or heal starts without a value, and ends with
-        one."""
+        """Process a history entry of the nemesis, and start or stop measuring outages accordingly.
+
+        Each fault and each heal has two entries: one without a value when the nemesis begins the
+        action, and one with a value when it has finished.
+        """
         if op.f == HEAL:
             if op.value is None:
                 self._note_pending()

@@ -1,10 +1,14 @@
-"""Checks that a log is copied to another one completely and in order.
+"""Checks a consume-transform-produce workload: each source partition must be copied to its target
+partition completely and in order.
 
-Members of a consumer group run `copy`: they poll, send the polled records of a key to the key plus
-`shift`, and then commit. The values of these operations have the format of `queue`. If a member
-dies before the commit, the next one copies the same records again, so duplicates are allowed. But a
-member must not poll a record twice without a rebalance, and a record must not have more copies than
-polls. With transactions (`once`), it must have exactly one copy.
+Partitions (logs) are identified by integer keys, and the target of `key` is `key + shift`. Members
+of a consumer group run the operation `copy`: they poll, send the polled records to the target, and
+then commit their offsets. The values of these operations have the format that `checkers.queue`
+describes.
+
+If a member dies before the commit, the next one copies the same records again, so duplicates are
+allowed. But a member must not poll a record twice without a rebalance, and a record must not have
+more copies than polls. With transactions (`once`), it must have exactly one copy.
 
 At the end, a process polls all keys from the beginning. Only records that it finds count as copied.
 All sends and polls must agree on the record at each offset.
@@ -60,8 +64,8 @@ class _Seen:
         self.copiers: dict[tuple[int, Any], int] = {}
         """This counts the successful copy operations that polled each key and value."""
         self.unknown = 0
-        """This counts the copy operations with an unknown outcome, which may have had any
-        record."""
+        """This counts the `copy` operations with an unknown outcome. The history does not show
+        which records they polled, so each may have added one more copy of any record."""
         self.known: defaultdict[int, dict[int, Any]] = defaultdict(dict)
         """This maps a key and an offset to the value that a successful send or poll had there."""
         self.found: list[Found] = []
@@ -166,8 +170,8 @@ class _Pair:
         copied = (self.place[value] for value in (*self.copies, *told) if value in self.place)
         self._reached = max(copied, default=-1)
         self.left = sum(self.place.get(value, -1) > self._reached for value in seen.told[key])
-        """This counts acknowledged records after the last copied one; the run may have ended
-        early."""
+        """This counts the acknowledged source records that come after the last copied one. They do
+        not count as lost, because the test may have ended before they were copied."""
         self._shift = shift
         self.losses: list[Loss] = []
 

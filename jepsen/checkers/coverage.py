@@ -16,7 +16,8 @@ from jepsen.histories.operation import HEAL, INVOKE, NEMESIS, OK, RUN, Op, named
 
 CUT: Final = "the end of the run is missing"
 TIERING: Final = "tiering"
-"""This verdict figure has a run's counts for tiered storage, which its history cannot show."""
+"""Under this key, a verdict's statistics (`figures`) count the uploads and remote reads of tiered
+storage. They are recorded separately, because a history of client operations cannot show them."""
 UPLOADED, READ_BACK = "segments uploaded", "bytes read back"
 
 
@@ -42,7 +43,8 @@ class Coverage:
         self._tried_keys: set[Hashable] = set()
         self._written_keys: set[Hashable] = set()
         self._met: dict[str, int] = {}
-        """This has the time at which each of the workload's `needs` was last met."""
+        """This maps each requirement in `Expects.needs` (a test that some successful operation must
+        pass) to the time at which an operation last passed it."""
         self._attempted = dict.fromkeys(expects.attempts, 0)
         self._written = 0
         """This is the time of the last successful write."""
@@ -110,8 +112,9 @@ class Coverage:
         return dict(self._counts)
 
     def stuck(self) -> Iterator[str]:
-        """Describe each need that was met before the last heal, but never after while writes went
-        on."""
+        """Yield a message for each requirement of the workload (`Expects.needs`) that an operation
+        met before the last heal, but none afterwards, although writes kept succeeding for STUCK_S
+        seconds or more."""
         first, is_cut = self._first_write, self._is_ours and not self._has_ended
         if first is None or is_cut or not self.faults:
             return

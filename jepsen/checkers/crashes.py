@@ -10,12 +10,17 @@ from jepsen.histories.operation import HEAL, NEMESIS, Op
 
 FOR_NOW: Final = frozenset(["disk-error", "disk-full"])
 FOR_EVER: Final = frozenset(["rot", "truncated"])
-"""After these faults a node may stop at any later time; after those of FOR_NOW, until the heal."""
+"""These faults damage stored data permanently, so the node that they hit may exit at any later time
+without an anomaly. The faults in FOR_NOW excuse an exit only until they are healed."""
 
 
 def judge(history: Iterable[Op]) -> Verdict:
-    """Report nodes that stopped unprompted. A disk fault excuses one until a check after the
-    heal."""
+    """Report nodes whose process exited although the nemesis did not stop it.
+
+    An exit is no anomaly if a disk fault has hit the node. For an I/O error or a full disk, that
+    holds up to and including the nemesis's first entry after the heal, which may be the first to
+    notice the exit.
+    """
     found: list[str] = []
     excused: set[int] = set()
     damaged: set[int] = set()
@@ -39,8 +44,8 @@ def judge(history: Iterable[Op]) -> Verdict:
 
 
 def _ended(op: Op) -> list[Any]:
-    """Return the stopped nodes and reasons that a heal lists; other programs' errors are
-    ignored."""
+    """Return the (node, reason) pairs of exited nodes, which the nemesis lists in the `error` field
+    of a `heal` entry. An `error` of another shape, as in other programs' histories, is ignored."""
     if op.f != HEAL or not isinstance(op.error, list):
         return []
     pairs = (each for each in op.error if isinstance(each, list | tuple) and len(each) == 2)

@@ -1,17 +1,23 @@
-"""Checks that the records of a delay topic arrive in its target: once, in order, and not early.
+"""Checks delayed delivery. A delay topic holds each record until it is due, and then delivers it to
+a target topic. Every record must arrive there once, in order, and not early.
 
-    write   [key, producer, [[value, timing, ms], ...]], and then offset, now, stamp
-    cancel  [key, offsets], and then the offsets that were cancelled
-    read    [key, offset], and then now, [[offset, value, timestamp, is intact], ...]
+Each operation has these arguments, and its completion appends the results:
 
-A key is a partition of both topics. `now` is the client's wall clock, which is right, and `stamp`
-the time at which the delay topic's leader has appended the batch. A record is due `ms` after `now`
-if its timing is AT, and otherwise after `stamp`. A write or a cancel with an unknown outcome may
-have happened or not.
+    write   [key, producer, [[value, timing, ms], ...]]   results: offset, now, stamp
+    cancel  [key, offsets]                                results: the cancelled offsets
+    read    [key, offset]                                 results: now, records
 
-Leaders' clocks may be wrong, so two things count as early. One is a timestamp of delivery before
-the record's time, by a single millisecond. The other relies on nothing that brokers say: a record
-was read before any node's clock can have shown its time.
+A key is a partition number of both topics. A record that was read is
+`[offset, value, timestamp, is intact]`. `now` is the client's wall clock, which is always correct.
+`stamp` is the time at which the delay topic's leader appended the batch. A record is due `ms` after
+`now` if its timing is AT, and otherwise `ms` after `stamp`. A write or a cancel with an unknown
+outcome may have happened or not.
+
+Leaders' clocks may be wrong, so a record counts as early in two cases:
+
+- Its timestamp in the target topic is before its due time, if only by a millisecond.
+- A client read it before any node's clock can have shown its due time. This test relies on nothing
+  that brokers report.
 """
 
 from __future__ import annotations
@@ -28,7 +34,8 @@ from jepsen.checkers.wall_clocks import MS, WallClocks
 from jepsen.histories.operation import FAIL, INFO, NEMESIS, OK, Mention, Op, mention, named, spans
 
 AT, AFTER, DEFAULT = "at", "after", "default"
-"""A record's time comes from the header `deliver-at`, from `deliver-after`, or the default."""
+"""These are the ways to set when a delayed record is due: the header `deliver-at`, the header
+`deliver-after`, or the topic's default delay."""
 PLAIN, IDEMPOTENT, COMMIT, ABORT = "plain", "idempotent", "commit", "abort"
 """These are the kinds of producer. The last two write in a transaction, and commit or abort it."""
 ON_PURPOSE: Final = "on purpose"
@@ -43,7 +50,11 @@ SLACK_MS: Final = 50
 
 
 def due_ms(timing: str, ms: int, now: int, stamp: int) -> int:
-    """Return when an acknowledged record is due, in milliseconds since 1970."""
+    """Return when an acknowledged delayed record is due, in milliseconds since 1970.
+
+    With the timing AT, that is `ms` after `now`, the client's clock at the write. Otherwise it is
+    `ms` after `stamp`, the time at which the broker appended the record.
+    """
     return ms + (now if timing == AT else stamp)
 
 
@@ -86,7 +97,8 @@ class _Arrival(NamedTuple):
 
 
 def judge(history: Iterable[Op]) -> Verdict:
-    """Check a history of the workload `delay`."""
+    """Check that every delayed record arrives in its target topic once, in order and not early,
+    unless it was cancelled or aborted."""
     seen = _Seen(history)
     missing = [each for each in seen.written.values() if seen.is_missing(each)]
     lost = [each for each in missing if seen.is_lost(each)]
@@ -135,10 +147,12 @@ class _Seen:
         """This has the last successful read of each partition."""
         self._maybe_cancelled: set[tuple[int, int]] = set()
         self._too_late: dict[tuple[int, int], int] = {}
-        """This has the time at which a cancel learned that its record was no longer waiting."""
+        """This maps a partition and an offset of the delay topic to the time at which a request to
+        cancel that record was answered that it came too late: the record was no longer waiting."""
         self._taken: dict[tuple[int, int], _Written] = {}
         self._idle: dict[int, tuple[int, int, int]] = {}
-        """This has the start time, `now` and offset of each partition's last empty read."""
+        """This maps each partition of the target topic to its last read that returned no records:
+        when the read began, the client's wall clock, and the requested offset."""
         for _, _, _, invoke, end in spans(self._noting_faults(history)):
             if invoke.f == "read" and end is not None and end.type == OK:
                 self.last_reads[invoke.value[0]] = mention(invoke)
@@ -206,8 +220,8 @@ class _Seen:
         return record.outcome == OK and record.value not in self.arrived and not is_excused
 
     def is_lost(self, record: _Written) -> bool:
-        """Return whether the whole target was read long after a missing record should have
-        arrived."""
+        """Return whether a delayed record that has not arrived counts as lost: a client read its
+        target partition to the end, long after the record was due and the faults were healed."""
         assert record.end is not None
         if record.key not in self._idle:
             return False
@@ -265,17 +279,21 @@ def _how_early(clocks: WallClocks, record: _Written, arrival: _Arrival) -> str:
 
 
 def _order(seen: _Seen, key: int) -> Iterator[Found]:
-    """Yield records that arrived after one due later, although both were waiting together.
+    """Yield an anomaly for each delayed record that was delivered after another record with a later
+    due time, although it was already waiting in the delay topic when the other was delivered.
 
-    A record certainly waited once one with a higher offset has been delivered. It also did if it
-    was acknowledged before any clock showed the other's time, unless it may have been behind an
-    open transaction.
+    The record is known to have been waiting by then in two cases:
+
+    - A record with a higher offset in the delay topic had been delivered.
+    - It was acknowledged before any clock showed the other record's due time, and no open
+      transaction can have held it back.
     """
     values = dict.fromkeys(each.value for _, each in sorted(seen.target[key].items()))
     known = (seen.written.get(value) for value in values)
     ahead: list[tuple[_Written, int]] = []
-    """Arrived records that no later arrival exceeds in time, each with the highest offset so far.
-    The last one that is later than a record is among them."""
+    """This is a stack of the delivered records that are due later than all records delivered after
+    them. Each comes with the highest delay-topic offset delivered up to then. It is used to find
+    the most recently delivered record that is due later than a given one."""
     highest, latest = -1, None
     for record in (each for each in known if each and each.outcome == OK and each.key == key):
         while ahead and _rank(ahead[-1][0]) < _rank(record):
@@ -297,9 +315,11 @@ def _rank(record: _Written) -> tuple[int, int]:
 
 
 def _waits_by(seen: _Seen, record: _Written) -> float:
-    """Return the latest clock time, in ms, by which the record was certainly waiting.
+    """Return a time, in ms since 1970, by which this acknowledged record was certainly waiting for
+    delivery in the delay topic, even by the fastest clock of any node.
 
-    It is infinite if an open transaction may have held the record back.
+    The result is infinite if an earlier open transaction may have kept the record from being
+    scheduled.
     """
     begun, end = record.invoke.time, record.end
     assert end is not None

@@ -28,12 +28,15 @@ RENEW: Final = int(AcknowledgeType.RENEW)
 FINAL: Final = (ACCEPT, REJECT)
 """After one of these acknowledgements, a record is never delivered again."""
 REPLACED: Final = -1
-"""Records that no `send` names have this value, and compaction may remove them at any time."""
+"""This is the value of filler records, which the history does not list as sent. Compaction may
+remove them at any time, so the checker does not expect them to be delivered."""
 IDLE_POLLS: Final = 50
-"""A partition is drained after this many empty polls by one process, which outlast a lock."""
+"""A partition counts as having nothing left to deliver once one process has polled it this many
+times without getting a record. That takes longer than an acquisition lock needs to expire."""
 IDLE_READS: Final = 150
-"""All dead letters count as read after this many empty reads by one process. A broker that gets no
-answer writes them again after 10 s."""
+"""The dead-letter topic counts as completely read once one process has read it this many times
+without finding a new record. The number is high because a broker whose write of a dead letter gets
+no response retries only after 10 s."""
 
 
 class PolledRecord:
@@ -64,7 +67,8 @@ class PolledRecord:
         self.kind = 0
         """This is the type of the successful acknowledgement, renewals aside; 0 means none."""
         self.asked = self.answered = 0
-        """These are the lines at which the successful acknowledgement began and ended."""
+        """These are the positions in the history at which the successful acknowledgement of this
+        delivery was invoked (`asked`) and completed (`answered`)."""
 
 
 class OffsetFacts:
@@ -77,7 +81,8 @@ class OffsetFacts:
         """These say whether the send was acknowledged, whether a consumer may have accepted the
         record, and whether its dead letter was read."""
         self.values: dict[Any, int] = {}
-        """This maps each value seen at the offset to its first line. There should be only one."""
+        """This maps each value seen at the offset to the position in the history at which it was
+        first seen. More than one value is an anomaly."""
         self.deliveries: list[PolledRecord] = []
 
 
@@ -88,18 +93,20 @@ class PolledLog:
         self.key = key
         self.records: defaultdict[int, OffsetFacts] = defaultdict(OffsetFacts)
         self.sends: dict[Any, tuple[int, str]] = {}
-        """This maps each value to the line at which its send began, and to the send's outcome."""
+        """This maps each sent value to the position in the history at which its send was invoked,
+        and to the send's outcome."""
         self.dead_letters: dict[int, int] = {}
         """This maps an offset to the line at which its dead letter was first read."""
         self.unheld: list[tuple[int, int]] = []
-        """This has the offset and last line of each acknowledgement that succeeded with no
-        delivery."""
+        """This lists the anomalies in which a consumer successfully acknowledged a record that was
+        never delivered to it. Each is the record's offset, and the position in the history at which
+        the acknowledgement completed."""
         self.polls: list[list[PolledRecord]] = []
         """This has the deliveries of each poll that returned records, ordered by the polls'
         starts."""
         self.unknown: list[tuple[int, int]] = []
-        """This has the first and last line of each unanswered poll, which may have acquired
-        records."""
+        """This lists the polls with an unknown outcome, which may have acquired records. Each is
+        given by the positions of its invocation and completion in the history."""
         self.idle_polls = Counter[int | str]()
         """This counts each process's empty polls since anybody last sent or got a record."""
 

@@ -24,22 +24,26 @@ class Expects:
     reads: Collection[str] = ()
     """At least one of these read operations must succeed."""
     conditional: Collection[str] = ()
-    """A healthy system may refuse these writes and reads, but each must succeed once."""
+    """These are the names of operations that a healthy system may refuse, such as a
+    compare-and-set. Each must still succeed at least once in a test."""
     setup: Collection[str] = ()
-    """These operations show that the system accepts writes, but give the checker nothing to
-    check."""
+    """These are the names of preparatory operations, such as joining a group. Their success shows
+    that the system accepts writes, but does not count as a write that the checker can check."""
     needs: Mapping[str, Callable[[Op], object]] = field(default_factory=dict)
-    """This maps a complaint to a test that some successful operation must pass, also after the last
-    heal. Otherwise the verdict reports the complaint."""
+    """These are further requirements for a meaningful test. Each value is a predicate that some
+    successful operation must satisfy, also after the last heal. Its key is the message that the
+    verdict reports if none does."""
     attempts: Mapping[str, Callable[[Op], object]] = field(default_factory=dict)
-    """This maps a complaint in `needs` to a test for the invocations that could meet the need. The
-    system is not stuck if there was no such invocation after the last heal."""
+    """For a requirement in `needs`, under the same key, this may give a predicate that recognizes
+    the invocations which could satisfy it. If clients made no such attempt after the last heal, the
+    unmet requirement does not mean that the system is stuck."""
     keys: Collection[Hashable] = ()
     """Each of these keys must accept writes, also after the last heal."""
     keys_of: Callable[[str, Any], Iterable[Hashable]] | None = None
     """This returns the keys that a write changes, given the operation's name and value."""
     has_parts: bool = False
-    """If this is true, every operation is a transaction of parts, whatever its name is."""
+    """If this is true, every operation's value is a list of micro-operations, as in a Jepsen `txn`,
+    whatever the operation is named."""
 
     def __post_init__(self) -> None:
         for name in ("writes", "reads", "conditional", "setup"):
@@ -103,7 +107,8 @@ UNDECLARED: Final = Expects(
     setup={"open", "join"},
     keys_of=_usual_keys,
 )
-"""This has Jepsen's usual names, for foreign histories and workloads that declare nothing."""
+"""These default expectations classify Jepsen's usual operation names as writes and reads. They
+apply to histories of other programs, and to workloads that declare no `expects`."""
 
 
 def expects_of(workload: object) -> Expects:

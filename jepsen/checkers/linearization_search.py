@@ -25,13 +25,17 @@ from jepsen.checkers.models import IMPOSSIBLE, UNKNOWN, Model, State
 from jepsen.histories.operation import FAIL, OK, Op, new, spans
 
 STEPS_EACH: Final = 20
-"""Each operation that the search linearizes raises its limit by this many steps."""
+"""The search for a linearization may call the model only a limited number of times. Each operation
+that it manages to linearize raises that limit by this many calls, so that long histories do not
+exhaust it."""
 SKIPS_A_STEP: Final = 16
-"""Scanning this many operations without calling the model counts as one step."""
+"""Scanning this many operations without calling the model counts as one step toward the search's
+limit on work."""
 
 
 class SearchOperation(NamedTuple):
-    """This is an operation that took effect, or may have, with the lines that bound it."""
+    """This is an operation that took effect, or may have, with the positions of its invocation and
+    completion in the history."""
 
     f: str
     argument: State
@@ -96,7 +100,8 @@ class Guess(NamedTuple):
 
     tasks: list[SearchOperation]
     bits: int
-    """This masks the bits that stand for the group's operations in a position's `unsure`."""
+    """Each search state has a bitmap (`unsure`) of the operations with unknown outcomes that it has
+    executed. This mask selects the bits of this group's operations."""
 
 
 class LinearizationSearch:
@@ -111,25 +116,33 @@ class LinearizationSearch:
         self.steps = 0
         self.ended = [task for task in found if task.ended < inf]
         self._again = False
-        """If set, operations with unknown outcomes may take effect repeatedly."""
+        """While this is true, the search is relaxed: an operation with an unknown outcome may take
+        effect more than once. That is faster, and if it finds no linearization, the exact search
+        would find none either."""
         self.farthest: Position = model.initial, 0, 0, 0, False, None, None
         self._start: Position = self.farthest
         self._seen: dict[tuple[int, int, State], list[int]] = {}
-        """This maps each visited (`first`, `ahead`, state) to the `unsure` bits it was reached
-        with."""
+        """This caches the visited search states. The key is the set of completed operations
+        executed so far (`first` and `ahead`, see `Position`) and the object's state. The value
+        lists the bitmaps of unknown-outcome operations with which that key was reached."""
         self._open: list[list[int]] = []
-        """For each completion so far, this lists the operations that may be executed up to it."""
+        """Item n lists the candidates for the next step while operation n is the first unexecuted
+        one: that operation, and those that complete later but were invoked before it completed.
+        Operations are numbered in the order of their completions."""
         self._opening: dict[int, list[int]] = {}
-        """This maps a completion to the later-ending operations that were invoked just before
-        it."""
+        """This maps n to the operations that complete after operation n, but were invoked between
+        the completions of operations n - 1 and n. From n on, they are candidates for the next step
+        of the search."""
         unsure = (task for task in found if task.ended == inf)
         self._guesses = list(_guesses(sorted(unsure, key=lambda task: task.begun)))
 
     def run(self, steps: int) -> None:
-        """Decide whether the history is `valid`, with a limited number of steps of the model.
+        """Search for a linearization with about `steps` calls of the model. Set `valid` to whether
+        there is one, or to None if the steps run out.
 
-        The first attempt allows operations with unknown outcomes to take effect repeatedly. Usually
-        there is still no linearization, and this is found quickly, as their past does not matter.
+        A first, relaxed attempt lets operations with unknown outcomes take effect repeatedly. It is
+        quick, because it need not track which of them were used, and it usually suffices to show
+        that a wrong history has no linearization.
         """
         steps_max, ends = self.steps + steps, [task.ended for task in self.ended]
         self._open, self._opening = [], {}
@@ -150,7 +163,8 @@ class LinearizationSearch:
             self._seen, self._open, self._opening, self.farthest = {}, [], {}, self._start
 
     def order(self) -> list[SearchOperation]:
-        """Return the operations that led to the farthest position, the last one first."""
+        """Return the longest partial linearization that the search has found, as a list of
+        operations with the last one first."""
         found, position = [], self.farthest
         while position[5] is not None:
             found.append(position[5])
@@ -162,13 +176,14 @@ class LinearizationSearch:
         return len(set(guessed)) < len(guessed)
 
     def misfits(self) -> list[SearchOperation]:
-        """Return the completed operations that could follow the farthest position but do not
-        fit."""
+        """Return the completed operations that real time allows next after the longest partial
+        linearization, but whose results the model rejects there."""
         _, first, ahead, *_ = self.farthest
         return [self.ended[at] for at in self._open[first] if not ahead >> (at - first) & 1]
 
     def states(self) -> set[State]:
-        """Return all states that the object can have at the farthest position."""
+        """Return all states that the object can have at the point in the history where the search
+        for a linearization got stuck."""
         return {state for first, _, state in self._seen if first == self.farthest[1]}
 
     def _run(self, steps_max: int) -> bool | None:
@@ -211,9 +226,11 @@ class LinearizationSearch:
             self.steps += len(found) // SKIPS_A_STEP
 
     def _next(self, position: Position, stack: list[Position]) -> None:
-        """Push the positions that one more operation leads to, the most promising last.
+        """Push onto the depth-first search's stack each search state that executing one more
+        operation leads to, with the most promising on top.
 
-        If a read fits, only that is pushed. Otherwise the operation that completes first is on top.
+        If the model accepts a pending read, only that successor is pushed. Otherwise the operation
+        that completes first is on top.
         """
         state, first, ahead, _, useless, _, _ = position
         model, changes = self.model, []
@@ -238,7 +255,8 @@ class LinearizationSearch:
                 stack.append(_done(position, bit, task, after))
 
     def _guessed(self, position: Position) -> Iterator[Position]:
-        """Yield the positions that executing one operation with an unknown outcome leads to."""
+        """Yield the search states that follow from `position` if one more operation with an unknown
+        outcome takes effect."""
         state, first, ahead, unsure, useless, _, _ = position
         end = self.ended[first].ended
         for number, (some, bits) in enumerate(self._guesses, 1):

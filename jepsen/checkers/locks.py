@@ -36,8 +36,9 @@ from jepsen.histories.subhistories import Success, indexed, successes
 def judge(history: Iterable[Op], *, expires: bool = False, lease_s: float = 0) -> Verdict:
     """Check the history of a lock with fencing tokens.
 
-    Overlapping holds are always reported, but they are allowed if the lock `expires`. Even then, an
-    overlap without a fault, within `lease_s` of the first holder's request, is an anomaly.
+    Two processes that hold the lock at once are always reported. That makes the verdict invalid
+    unless the lock `expires`, as a lease does. Even then it is invalid if no fault was active, and
+    the second process got the lock less than `lease_s` seconds after the first one requested it.
     """
     history = list(history)
     calls = indexed(history)
@@ -113,7 +114,8 @@ def _foreign(calls: list[Span]) -> Iterator[str]:
 
 
 def _holds(calls: list[Span]) -> list[Success]:
-    """Return each hold's span: from its grant to the invocation of its release or last use."""
+    """Return each period in which a process held the lock: from the completion of its `acquire` to
+    the invocation of its `release`, or else of its last `use`."""
     holds: list[list[Any]] = []
     current: dict[int | str, list[Any]] = {}
     for _, begun, ended, invoke, end in calls:
@@ -140,7 +142,8 @@ def _overlaps(holds: list[Success], ops: list[Op]) -> Iterator[str]:
 
 
 def _within_leases(calls: list[Span], ops: list[Op], lease_s: float) -> Iterator[str]:
-    """Describe overlaps that no expiry explains. A lease cannot begin before it is requested."""
+    """Yield a message for each process that got the lock during another holder's lease, while no
+    fault was active. The lease certainly lasts until `lease_s` seconds after it was requested."""
     asked = {ended: begun for _, begun, ended, _, _ in calls}
     faults = [position for position, op in enumerate(ops) if op.process == NEMESIS and op.f != RUN]
 

@@ -75,18 +75,19 @@ class ObservedLog:
         self.precommitted: list[Any] = []
         """These values were polled by the very transaction that sent them."""
         self.early: dict[Any, tuple[int, int]] = {}
-        """This maps a value polled before its send completed to the first poll's number and end
-        time."""
+        """This has the values that were polled before their send completed. Each maps to the
+        invocation number and the completion time of the first poll that returned it."""
         self.unsent: dict[Any, int] = {}
-        """This maps a polled value to its last poll's number, until the value's send completes."""
+        """This has the polled values whose send has not completed so far in the history. Each maps
+        to the invocation number of the last poll that returned it."""
         self.read: set[Any] = set()
         """These values were polled by successful operations."""
         self.order: list[tuple[int, Any]] = []
-        """This has all (offset, value) pairs in order. An offset with several values has
-        several."""
+        """This lists every observed (offset, value) pair, sorted by offset. An offset appears more
+        than once if operations saw different values there."""
         self.position_of: dict[int, int] = {}
-        """This maps each offset to its rank, which skips the gaps that transaction markers
-        leave."""
+        """This maps each observed offset to its index among the observed offsets. Consecutive
+        records thus have consecutive indexes, even if a transaction marker lies between them."""
         self.offset_of: dict[Any, int] = {}
         """This maps each value to the lowest offset at which it was seen."""
         self.values: dict[int, Any] = {}
@@ -103,8 +104,12 @@ class ObservedLog:
     def poll(
         self, number: int, records: list[Record], before: tuple[int, int] | None, end: Op
     ) -> None:
-        """Add polled records. `before` has the number and last offset of the process's last
-        poll."""
+        """Add the records that operation `number` polled from this partition, and note any jump in
+        their offsets.
+
+        `before` is the invocation number and last offset of the same process's previous poll of the
+        partition, or None if its position is unknown.
+        """
         last, values, is_ok = records[0][0] - 1, self.values, end.type == OK
         if before is not None and before[1] != last:
             self.jumps.append(new(Jump, (number, before[0] == number, before[1], last + 1)))
@@ -124,7 +129,8 @@ class ObservedLog:
                 self.precommitted.append(value)
 
     def settle(self) -> None:
-        """At the end of the history, rank the offsets, and find the first one of each value."""
+        """Sort the observed records by offset, and build the lookup tables `position_of` and
+        `offset_of`. Call this once the whole history has been read."""
         self.order = sorted(self.values.items())
         self.position_of = dict(zip(map(itemgetter(0), self.order), count()))
         if self.others:
@@ -133,13 +139,15 @@ class ObservedLog:
         self.offset_of = dict(map(itemgetter(1, 0), reversed(self.order)))
 
     def bounds(self) -> tuple[int, int] | None:
-        """Return the first and the last offset that must exist at the end, or None if none must."""
+        """Return the lowest and the highest observed offset that was not deleted on purpose, or
+        None if there is none. A complete final read of the partition must cover this range."""
         first = bisect_left(self.order, self.start, key=itemgetter(0)) if self.start else 0
         return (self.order[first][0], self.order[-1][0]) if first < len(self.order) else None
 
 
 class _Logs(dict[Any, ObservedLog]):
-    """This creates logs on demand, and finds the same one for the keys 5 and "5"."""
+    """This dict maps a partition's key to its `ObservedLog`, which it creates on first use. The
+    keys 5 and "5" give the same log, because JSON turns keys of maps into strings."""
 
     def __missing__(self, key: Any) -> ObservedLog:
         text = str(key)
@@ -158,15 +166,19 @@ class _Client:
         self.polled: dict[ObservedLog, tuple[int, int]] = {}
         """This has the number of the process's last poll of each log, and its last offset."""
         self.adrift = False
-        """This is true if a rebalance may revoke and reassign the process's logs at any time."""
+        """This is true if the process consumes through a consumer group whose rebalances may reset
+        its position at any time. Its polls then need not continue where its previous operation
+        ended."""
 
 
 class VersionOrders:
-    """This reconstructs all logs of a history; `ObservedLog.order` is the order of the writes.
+    """This reconstructs the content of every partition from a history of sends and polls. The order
+    of a partition's records (Jepsen's version order) is in `ObservedLog.order`.
 
-    A log consists of all polled records, and of the sends that certainly took effect. Polls count
-    whatever their outcome was: a consumer must never get a record that may disappear. `queue.judge`
-    explains `subscribed`.
+    A partition consists of all polled records, and of the sends that certainly took effect. Polls
+    count whatever their outcome was, because a consumer must never get a record that may disappear.
+    With `subscribed`, a rebalance may reset a subscribed consumer's position between any two
+    operations.
     """
 
     def __init__(self, history: Iterable[Op], *, subscribed: bool = False) -> None:
@@ -176,7 +188,9 @@ class VersionOrders:
         self.acknowledged: set[int] = set()
         """This has the numbers of the successful operations that sent records."""
         self.since: list[tuple[int, HistoryCall]] = []
-        """These operations completed after the last send with a known outcome."""
+        """This lists the operations that completed after the last send with a known outcome,
+        with their invocation numbers. The checker looks among them for the final read of all
+        partitions."""
         self.doubtful: dict[int, float] = {}
         """This maps each transaction with an unknown outcome to the time of its completion."""
         self._logs = _Logs()
@@ -220,8 +234,8 @@ class VersionOrders:
             self.since.append((number, new(HistoryCall, (invoke, end))))
 
     def _move(self, invoke: Op) -> None:
-        """Apply an assign, subscribe or crash: the consumer keeps its position only in retained
-        logs."""
+        """Process an `assign`, `subscribe` or `crash` operation: forget the consumer's position in
+        every partition that it does not keep."""
         client = self._clients[invoke.process]
         client.adrift = invoke.f == SUBSCRIBE and self._subscribed
         kept = set() if client.adrift else {self._logs[key] for key in invoke.value or ()}

@@ -49,10 +49,11 @@ def _register(state: State, f: str, argument: Any, result: Any) -> State:
 
 
 def _mutex(state: State, f: str, argument: Any, result: Any) -> State:
-    """Step a lock whose state is the highest token, and whether the lock is held.
+    """Apply an `acquire` or `release` to a lock with fencing tokens. Return the next state,
+    (highest token, is held), or IMPOSSIBLE.
 
-    An `acquire` with an unknown outcome either never happened, or blocks all later operations:
-    nobody knows the token to release the lock.
+    An `acquire` with an unknown outcome is taken as never having happened. Had it happened, it
+    would block all later operations, because nobody knows the token to release the lock.
     """
     assert isinstance(state, tuple)
     highest, held = state

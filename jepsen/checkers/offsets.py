@@ -59,11 +59,13 @@ class _Commit(NamedTuple):
     """If the commit took effect, it did so by this line of the history."""
     acknowledged: bool
     fenced: bool
-    """This is true if the member was replaced or its generation over, so the commit must fail."""
+    """This is true if the coordinator had to reject the commit, because its member id had been
+    replaced or a newer generation of the group already existed."""
 
 
 class _Life(NamedTuple):
-    """This is a member id in one generation, with the line by which a newer generation existed."""
+    """This is a consumer's membership in one generation of its group. `over` is the position in the
+    history by which a newer generation is known to exist, or infinity."""
 
     member: str
     over: float
@@ -73,7 +75,12 @@ NOBODY: Final = _Life("", inf)
 
 
 class _There(NamedTuple):
-    """An offset was current from `since` to `until`; if `until` is earlier, at one line between."""
+    """This is a period in which `offset` must have been a partition's committed offset, from
+    position `since` to position `until` of the history.
+
+    If `until` is before `since`, the offset need only have been the committed one at some moment
+    between the two.
+    """
 
     since: float
     until: float
@@ -90,7 +97,9 @@ class _Group:
         newest = sorted((-join.value["generation"], join.ended) for join in self.joins)
         self._generations = [generation for generation, _ in newest]
         self._given = list(accumulate((ended for _, ended in newest), min, initial=inf))
-        """Item n is the first line at which a member had one of the n newest joins' generations."""
+        """Sort the group's successful joins by generation, newest first. Item n is then the
+        earliest position in the history at which one of the first n joins completed; item 0 is
+        infinite."""
         self.commits = dict(self._commits(calls))
         self._fetched = self._all_fetched()
 
@@ -101,7 +110,8 @@ class _Group:
     def _commits(self, calls: Iterable[Span]) -> Iterator[tuple[tuple[str, int], _Commit]]:
         """Yield each commit that did not fail, with its key and offset."""
         lives: defaultdict[int | str, tuple[_Life, _Life]] = defaultdict(lambda: (NOBODY, NOBODY))
-        """The current and the previous identity of each process."""
+        """This maps each process to its current and its previous membership (member id and
+        generation) in the consumer group."""
         for _, begun, place, invoke, end in calls:
             now, before = lives[invoke.process]
             ok = end is not None and end.type == OK
@@ -118,7 +128,8 @@ class _Group:
                 yield (str(invoke.value[0]), invoke.value[1]), commit
 
     def _all_fetched(self) -> dict[tuple[str, int], _There]:
-        """Map each fetched key and offset to its fetches' earliest end and latest start."""
+        """Map each (partition, offset) that an offset fetch returned to the earliest completion and
+        the latest invocation among those fetches."""
         since: dict[tuple[Any, int], int] = {}
         until: dict[tuple[Any, int], int] = {}
         for fetch in self.fetches:
@@ -180,8 +191,8 @@ class _Group:
                     longest = each
 
     def _there(self) -> Iterator[tuple[tuple[str, int], _There]]:
-        """Yield each key and offset, with the interval in which that offset must have been
-        current."""
+        """Yield each (partition, offset) that was committed or fetched, with the period of the
+        history in which it must have been the partition's committed offset."""
         for place, (since, until, offset) in self._fetched.items():
             commit = self.commits.get(place)
             if offset == NOTHING:

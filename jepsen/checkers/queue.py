@@ -36,12 +36,16 @@ from jepsen.garbage_collection import gc_disabled
 from jepsen.histories.operation import OK, POLL, HistoryCall, Op, mentioned
 
 IDLE_POLLS: Final = 20
-"""A process that has completed this many empty polls, and nothing else, has read all records."""
+"""A consumer that reads all partitions at the end of a test counts as finished after this many
+empty polls in a row."""
 IDLE_POLLS_MAX: Final = 300
-"""After this many empty polls, records that the reader lacks are lost even if others got them. The
-number is high because clients may connect slowly."""
+"""Once a consumer at the end of a test has had this many empty polls in a row, the records that it
+has not reached count as lost, even if other consumers got them. The number is high because clients
+may connect slowly."""
 ALLOWED: Final = frozenset({"int-send-skip"})
-"""This anomaly is allowed, since other processes may send between a transaction's sends."""
+"""These anomalies do not make a verdict invalid. Jepsen's `int-send-skip` is a gap between the
+offsets of one transaction's sends, which is normal in Kafka: other producers may write in
+between."""
 
 
 @gc_disabled()
@@ -90,8 +94,9 @@ class _Judged:
         self.unread = self._by_offset(
             value for value in left if log.writer[value] in doubtful and value not in log.offset_of
         )
-        """These values have no known offset, although other records of their transaction were
-        read."""
+        """These values were sent by a transaction with an unknown outcome, and were never seen.
+        They must exist, because another record of that transaction was read, so it has
+        committed."""
         self.losses: dict[Any, Loss] = {}
         """This maps each lost value to its `Loss`. It is filled while the anomalies are
         iterated."""
@@ -172,7 +177,8 @@ class _Judged:
     def _poll_order(self) -> Iterator[Found]:
         bounds = self._log.bounds()
         kept = bounds[0] if bounds and self._log.start else self._log.start
-        """The first record that was not deleted: a marker may be at the log's start."""
+        """This is the first offset whose record was not deleted on purpose. It may be above the log
+        start offset, where a transaction marker may lie."""
         position_of = self._log.position_of
         for number, inside, start, end in self._log.jumps:
             if position_of[end] != position_of[start] + 1 and not start < end <= kept:
@@ -230,7 +236,8 @@ def _several(pairs: Iterable[tuple[Any, Any]]) -> Iterator[tuple[Any, list[Any]]
 
 
 class _FinalReader:
-    """This tracks a process that assigned all logs to itself after the last send."""
+    """This tracks a consumer that does the test's final read: after the last send, it assigns all
+    partitions to itself and polls them."""
 
     def __init__(self, number: int) -> None:
         self.number = number
@@ -258,7 +265,8 @@ class _FinalReader:
 
 
 class _FinalRead:
-    """This combines the final readers, to decide whether a record that nobody polled is lost."""
+    """This combines the consumers that read all partitions after the test's last send, to decide
+    whether a record that nobody polled is lost or just not read yet."""
 
     def __init__(self, orders: VersionOrders) -> None:
         bounds = {log.key: log.bounds() for log in orders.logs}
@@ -275,19 +283,23 @@ class _FinalRead:
         there = any(log.order for log in orders.logs)
         done = [each for each in readers if there and self._is_done(each)]
         self.reached_all = bool(done)
-        """This is true if one reader reached the end of every log, so what it skipped is
-        missing."""
+        """This is true if a consumer of the test's final read got to the last known offset of every
+        partition. Records that nobody polled were then skipped, and count as lost."""
         self.complete = any(map(self._is_complete, done))
         """This is true if one reader read every log from its first record to its last."""
         self.is_idle = any(reader.idle_polls >= IDLE_POLLS for reader in readers)
-        """This is true if a reader ended with IDLE_POLLS empty polls."""
+        """This is true if a consumer of the test's final read ended with at least IDLE_POLLS empty
+        polls in a row, so no more records are expected."""
         self.ended = self.complete or self.is_idle
         """This is true if the final read is over, so all records that were not polled are
         missing."""
 
     def reached(self, key: str) -> int:
-        """Return the highest offset that any reader reached, or the lowest of those that gave
-        up."""
+        """Return the offset up to which the test's final read has covered this partition.
+
+        That is the highest offset that any consumer polled. But if some consumers gave up after
+        IDLE_POLLS_MAX empty polls, it is the lowest offset at which one of them stopped.
+        """
         readers = self._readers.values()
         gave_up = [
             reader.reached.get(key, -1) for reader in readers if reader.idle_polls >= IDLE_POLLS_MAX
@@ -295,8 +307,11 @@ class _FinalRead:
         return min(gave_up or [max(reader.reached.get(key, -1) for reader in readers)])
 
     def passing(self, key: str, offset: int) -> int | None:
-        """Return the number of the final read's poll that passed this offset, or else of its
-        last."""
+        """Return the invocation number of the poll that should have returned this offset in the
+        test's final read: the first poll that reached it or went beyond it.
+
+        If no poll got that far, return the consumer's last poll, or None if there was none.
+        """
         readers = self._readers.values()
         if (reader := max(readers, key=lambda r: r.reached.get(key, -1), default=None)) is None:
             return None
@@ -305,9 +320,11 @@ class _FinalRead:
         return polls[position][1] if position < len(polls) else reader.last_poll
 
     def late_starts(self, key: str) -> Iterator[tuple[int, int, int]]:
-        """Yield the new processes that missed the start of a log which another reader got.
+        """Yield the newly started consumers of the test's final read that skipped the first records
+        of this partition, although another consumer read them.
 
-        Each item has the number of the `assign`, the log's first offset, and the first one polled.
+        Each item has the invocation number of the consumer's `assign`, the partition's first
+        offset, and the first offset that the consumer polled.
         """
         if self.complete and key in self._bounds:
             first = self._bounds[key][0]

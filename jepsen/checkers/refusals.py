@@ -1,7 +1,9 @@
-"""Finds operations that once succeeded, and fail without a fault until the history ends.
+"""Finds kinds of operations that used to succeed, but keep failing until the history ends although
+no fault is active.
 
-`availability` follows the writes of each key. This covers what it cannot count: reads, conditional
-writes, and the operations of a workload that declares nothing.
+The checker `availability` does this for plain writes, key by key. This module covers the rest:
+reads, conditional writes such as compare-and-set, and the operations of workloads that do not
+declare which ones are writes.
 """
 
 from __future__ import annotations
@@ -15,7 +17,8 @@ from jepsen.checkers.verdict import Verdict
 from jepsen.histories.operation import HEAL, INVOKE, NEMESIS, OK, RUN, Op, named
 
 ATTEMPTS_MIN: Final = 3
-"""Fewer failures of a rare operation may be chance, however far apart they are."""
+"""A kind of operation must fail at least this many times in a row to count as stuck. Fewer failures
+may be chance, however long the time between them."""
 
 
 class Refusals:
@@ -49,10 +52,11 @@ class Refusals:
             self._last[op.process] = op
 
     def add_to(self, verdict: Verdict) -> None:
-        """Report operations that keep failing without a fault as `stuck`.
+        """Add the anomaly `stuck` to the verdict for each kind of operation that keeps failing
+        while no fault is active.
 
-        If an undeclared operation fails while others succeed, that may be legal, so the verdict
-        only becomes unknown.
+        If the workload has not declared which operations must succeed, and other kinds still
+        succeed, the failures may be legitimate. The verdict then only becomes unknown.
         """
         if "stuck" in verdict.anomalies:
             return
@@ -73,8 +77,9 @@ class Refusals:
                 verdict.doubt(said)
 
     def _is_kept(self, f: str) -> bool:
-        """Return whether the last client to succeed at a conditional `f` may still hold its
-        lock."""
+        """Return whether failures of the conditional operation `f`, such as a lock's `acquire`, are
+        to be expected: the last client to succeed at it has done nothing since, so it may still
+        hold the lock."""
         won = self._succeeded.get(f)
         return (
             f in self._expects.conditional

@@ -28,8 +28,8 @@ class _Facts:
         """This maps a subject and a schema to the start of its first registration that did not
         fail."""
         self.known: defaultdict[str, dict[int, tuple[float, int]]] = defaultdict(dict)
-        """This maps a subject and a schema to the line when a client first saw it, and to its
-        id."""
+        """This maps a subject, and then a schema, to a pair: the position in the history at which a
+        client first saw the schema registered there, and the schema's id."""
         self.deleting: dict[str, int] = {}
         self.deleted: dict[str, float] = {}
         self.reads: list[tuple[int, float, Op]] = []

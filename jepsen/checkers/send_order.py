@@ -1,6 +1,7 @@
-"""Checks that a log stores a record after all that were acknowledged before its send began.
+"""Checks real-time order between producers: a record must get a higher offset than every record of
+its partition that was acknowledged before its send began.
 
-The order of one producer's records is checked with the log. This is the order between producers.
+The order of a single producer's records is checked by `checkers.queue`.
 """
 
 from __future__ import annotations
@@ -22,7 +23,9 @@ class SendOrder:
         self._highest: dict[object, tuple[int, Op]] = {}
         """This has each log's highest acknowledged offset, and the completion that reported it."""
         self._before: dict[int | str, dict[object, tuple[int, Op] | None]] = {}
-        """This has `_highest` as of each process's invocation, for the logs to which it sends."""
+        """For each process with a send in progress, this has the highest acknowledged offset of
+        each partition that it sends to, as of the send's invocation. The send must not get a lower
+        offset."""
         self._wrong: list[str] = []
         self._count = 0
 
@@ -51,7 +54,11 @@ class SendOrder:
             self._wrong.append(f"{named(op)} {got}, {said}")
 
     def add_to(self, verdict: Verdict) -> None:
-        """Add the anomalies, unless the verdict is invalid already: a loss also reuses offsets."""
+        """Add the sends whose offsets contradict real time to the verdict, and make it invalid.
+
+        Do nothing if it is invalid already: after lost records, offsets are reused, which would
+        only report the same failure twice.
+        """
         if self._count and verdict.valid is not False:
             verdict.valid, verdict.anomalies[ANOMALY] = False, self._wrong
             counted = verdict.figures.get("anomalies", {})

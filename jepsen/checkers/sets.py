@@ -128,10 +128,11 @@ def _duplicated(reads: list[Success]) -> Iterator[tuple[Any, int]]:
 def _misplaced(
     begun: dict[Any, int], adds: list[Success], reads: list[Success], history: list[Op]
 ) -> str:
-    """Describe the first impossible read, if any.
+    """Describe the first read that makes the history of a grow-only set not linearizable, or return
+    "" if there is none.
 
-    The set only grows, so reads are ordered by their size. Each one takes effect as early as
-    possible: after the previous read, and after the invocations of its elements' adds.
+    The set only grows, so reads must take effect in the order of their sizes. Each one is placed as
+    early as possible: after the previous read, and after the invocations of its elements' adds.
     """
     missing = deque(add.value for add in sorted(adds, key=attrgetter("ended")))
     ended = {add.value: add.ended for add in adds}

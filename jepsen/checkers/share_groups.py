@@ -89,7 +89,9 @@ class _Group:
                         yield "lost-write", self._lost(log, offset)
 
     def _sources(self, log: PolledLog) -> Iterator[Found]:
-        """Yield records that no send explains, given that each send is attempted only once."""
+        """Yield an anomaly for each record that was never sent, whose send failed, that was seen
+        before it was sent, or that is at two offsets. Producers attempt each send only once, so
+        retries explain no duplicate."""
         offsets: dict[Any, int] = {}
         for offset, record in log.records.items():
             seen = log.dead_letters.get(offset, inf)
@@ -162,8 +164,8 @@ class _Group:
                 yield from self._overtaken(log, record, each)
 
     def _again(self, record: OffsetFacts, before: PolledRecord) -> Iterator[Found]:
-        """Yield the anomalies between an acknowledged delivery and the record's other
-        deliveries."""
+        """Compare the acknowledged delivery `before` with every other delivery of the same record,
+        and yield the anomalies, such as a redelivery after an accept."""
         for after in record.deliveries:
             if after is before or not (after.kind or after.node == before.node):
                 continue

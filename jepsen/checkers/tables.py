@@ -42,8 +42,9 @@ class Table:
         self._ends = [-1] * PARTITIONS
         """This has the highest offset seen in each partition."""
         self._before: dict[int | str, Any] = {}
-        """This has what each process's open operation must not fall behind: a copy of `latest` for
-        a read, and the partition's highest offset for a write."""
+        """This maps each process to what was known when its current operation was invoked. For a
+        read, that is each key's latest record: the read must return it or a newer one. For a write,
+        it is the partition's highest offset, which the write's offset must exceed."""
 
     def read(self, history: Iterable[Op]) -> Iterator[Found]:
         """Process the whole history, and yield its anomalies."""

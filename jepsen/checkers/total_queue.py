@@ -19,7 +19,8 @@ from jepsen.checkers.verdict import Found, Verdict, collected
 from jepsen.histories.operation import FAIL, INFO, OK, Op, mention, named, spans
 
 IDLE_DEQUEUES: Final = 20
-"""The queue is drained once one process has this many empty dequeues since the last message."""
+"""The queue counts as empty for good once one process has had this many empty dequeues since any
+message was last enqueued or dequeued."""
 ALLOWED: Final = frozenset({"duplicated"})
 
 
@@ -30,7 +31,8 @@ class _Messages:
         self.enqueued: dict[Any, tuple[str, Op]] = {}
         """This maps each message to the outcome and the invocation of its enqueue."""
         self.dequeued: dict[Any, list[Op]] = {}
-        """This maps each message to the dequeues that had it, even with an unknown outcome."""
+        """This maps each message to the dequeue operations that returned it, including those with
+        an unknown outcome."""
         self.unnamed = 0
         """This counts the dequeues with an unknown outcome that do not name their message."""
         self.is_drained = False

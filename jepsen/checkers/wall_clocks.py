@@ -26,8 +26,8 @@ class _Fault:
     ended: float = inf
     drifts: bool = False
     steps_s: tuple[float, ...] = (-inf, inf)
-    """These are the clocks' steps. They are unbounded until the fault's second line reports
-    them."""
+    """These are the amounts, in seconds, by which the fault has shifted each affected node's clock.
+    Any shift is assumed possible until the nemesis records the actual ones."""
 
     def errors_ms(self, time: float) -> Iterator[float]:
         """Yield the least and the greatest possible error of each clock up to this time."""
@@ -59,10 +59,11 @@ class WallClocks:
             self._faults[-1].drifts, self._faults[-1].steps_s = how == "drift", (*steps.values(),)
 
     def ahead_ms(self, begun: int, ended: int) -> float:
-        """Return how far any node's clock can ever have been ahead of a correct reading.
+        """Return an upper bound, in ms, on how far the highest time that any node's wall clock has
+        shown so far can exceed the true time.
 
-        The correct clock was read between `begun` and `ended`. No node's clock had shown more than
-        that reading plus the result.
+        The true time is read at some moment between the history times `begun` and `ended`. Clock
+        faults that were healed before then count too, less the time that has passed since.
         """
         found = [0.0]
         for fault in self._faults:

@@ -48,7 +48,8 @@ class _Seen:
 
     def __init__(self, history: Iterable[Op]) -> None:
         self._written: dict[Any, dict[str, Any]] = {}
-        """This maps each value whose revision is unknown to all values of its transaction."""
+        """This has the changes with an unknown outcome, whose revision is not known yet. It maps
+        each value that such a change wrote to all keys and values of that change."""
         self.changed: dict[int, dict[str, Any]] = {}
         """This maps each revision to the keys and values that it wrote."""
         self.shared: list[Found] = []
@@ -79,8 +80,9 @@ class _Seen:
             for revision in self._revisions
             for key, value in self.changed[revision].items()
         ]
-        """This has the expected events of all revisions; `_starts` has where each revision's
-        begin."""
+        """This lists the watch events `[revision, key, value]` that all known changes should
+        produce, in the order of revisions. `_starts` has the index of each revision's first
+        event."""
         self._starts = [0, *accumulate(map(len, map(self.changed.__getitem__, self._revisions)))]
 
     def _acknowledge(self, end: Op, values: dict[str, Any]) -> None:
@@ -91,14 +93,16 @@ class _Seen:
         self.changed[revision] = values
 
     def _forget(self, values: dict[str, Any]) -> dict[str, Any]:
-        """Remove a transaction whose revision is known, as it must not appear at another one."""
+        """Remove a change from those with an unknown revision, because a watch has revealed its
+        revision, and return its keys and values. If it appears at another revision too, that is
+        then an anomaly."""
         for value in values.values():
             self._written.pop(value, None)
         return values
 
     def progress(self) -> Iterator[Found]:
-        """Yield watches that end before their start, or at a revision that no change can have
-        had."""
+        """Yield an anomaly for each watch that reports progress up to a revision that is lower than
+        the one it started from, or higher than any change can have."""
         highest = self._highest()
         for invoke, end in self.watches:
             until = end.value["revision"]
@@ -109,10 +113,12 @@ class _Seen:
                 yield "future-progress", f"{named(invoke)} {said}"
 
     def _highest(self) -> float:
-        """Return the highest possible revision, if the system numbers its changes consecutively.
+        """Return the highest revision that any change in the history can have, assuming that the
+        system numbers its changes consecutively.
 
-        If it uses times as revisions, there are gaps, and the result is infinite: any progress is
-        possible that no later change contradicts.
+        Return infinity if the known revisions are too few to tell, or have gaps that unknown
+        outcomes do not explain, as when revisions are timestamps. A watch may then report any
+        revision that no later change contradicts.
         """
         known = len(self._revisions)
         changes = known + len({id(values) for values in self._written.values()})

@@ -223,7 +223,9 @@ def _operation(form: Any) -> Op:
 
 
 def _with_rebalances(value: list[Any], keys: list[Any]) -> list[Any]:
-    """Put the rebalance before every poll: Jepsen does not record when it happened."""
+    """Return an operation's micro-operations with a rebalance of these `keys` inserted before every
+    poll. Jepsen records that a rebalance happened during the operation, but not when, so it may
+    precede any poll."""
     found = []
     for micro in value:
         found += [[REBALANCE, keys], micro] if micro[0] == POLL else [micro]

@@ -40,7 +40,8 @@ class _WiderLine(_Line, forbid_unknown_fields=False):
 
 
 _EDN = re.compile(rb"\s*(?:[\[(]\s*)?(?:[;#]|\{\s*:)")
-"""This matches the beginning of a history in EDN, and of none in JSON."""
+"""This matches the beginning of a history file in EDN, Jepsen's format. It never matches a file in
+JSON."""
 _NOT_JSON = "this is not JSON; the name of a file in Jepsen's format ends with .edn"
 _ENCODER = msgspec.json.Encoder()
 _DECODER = msgspec.json.Decoder(_Line)
@@ -199,7 +200,8 @@ def _has_misspelt(names: tuple[str, ...]) -> bool:
 
 
 def _ours(names: tuple[str, ...]) -> list[str]:
-    """Return the names that are fields of `Op`, or resemble a field of `Op` that is missing."""
+    """Return those field names of a JSON line that belong to `Op`, or that look like a misspelling
+    of an `Op` field which the line lacks."""
     missing = tuple([name for name in Op._fields if name not in names])
     return [name for name in names if name in Op._fields or _is_near(name[:20].lower(), missing)]
 

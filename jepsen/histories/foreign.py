@@ -33,9 +33,11 @@ class Completed(NamedTuple):
     """If this is false, the file had no times, and each line's time is its number in
     microseconds."""
     has_other_faults: bool = False
-    """If this is true, the nemesis's lines are Jepsen's, which are plotted but not checked."""
+    """This is true if the history's faults were recorded by the original Jepsen's nemesis. Reports
+    plot such faults, but checkers do not get them."""
     is_ours: bool = True
-    """This is true for our own runs, which heal all faults and then expect writes to succeed."""
+    """This is true if the history appears to come from this test suite, and not from another
+    program. This suite heals all faults at the end, so writes can be expected to succeed again."""
 
     def judged(self) -> Iterable[Op]:
         """Return the lines that checkers understand, which excludes Jepsen's nemesis."""
@@ -82,8 +84,12 @@ def _invoked(history: Sequence[Op]) -> list[Op]:
 
 
 def _healed(history: Iterable[Op]) -> Iterator[Op]:
-    """Rename the ends of Jepsen's faults to `heal`. `start` is a fault, unless it follows a
-    kill."""
+    """Yield the history with each nemesis operation that ends a fault (`stop`, `resume` and so on)
+    renamed to `heal`, this suite's name for it.
+
+    Jepsen's `start` is ambiguous. After a `kill` it restarts the nodes, and so becomes `heal`;
+    otherwise it starts a fault.
+    """
     has_kills = False
     for op in history:
         if op.process == NEMESIS:

@@ -21,8 +21,9 @@ NEMESIS: Final = "nemesis"
 HEAL: Final = "heal"
 """This operation of the nemesis ends all faults."""
 RUN: Final = "run"
-"""This operation of the nemesis is not a fault, but the first and the last line of a history. If
-only the first is there, the end is missing. Other programs and earlier releases write neither."""
+"""The nemesis writes an entry with this operation name at the very start and at the very end of a
+history; it is not a fault. A history with only the first entry was cut short. Other programs and
+earlier releases write neither."""
 POLL: Final = "poll"
 REBALANCE: Final = "rebalance"
 """`["rebalance", [key, ...]]` before a poll means that these logs were assigned or revoked."""
@@ -44,7 +45,8 @@ class Op(NamedTuple):
 
 
 Mention = tuple[int | str, str, int]
-"""A mention identifies a line in a description by its process, operation name and time."""
+"""This is a short reference to a history entry: its process, operation name and time. It is all
+that a message about an anomaly needs to name the operation."""
 
 
 def mention(op: Op) -> Mention:
@@ -64,7 +66,8 @@ def mentioned(line: Mention) -> str:
 
 
 new: Final = tuple.__new__
-"""`new(Op, fields)` takes a third of the time of `Op(*fields)`, and a fifth of `_replace`."""
+"""This is a fast constructor for named tuples. `new(Op, fields)` takes a third of the time of
+`Op(*fields)`, and a fifth of that of `_replace`."""
 
 
 class HistoryCall(NamedTuple):
@@ -94,7 +97,9 @@ def ended(history: Iterable[Op]) -> Iterator[tuple[int, HistoryCall]]:
 
 
 Span = tuple[int, int, float, Op, Op | None]
-"""A span has an operation's invocation number, the indexes of its two lines, and these lines."""
+"""A span describes one client operation: its number in the order of invocations, the positions of
+its invocation and completion in the history, and those two entries. If it never completed, the
+second position is infinite and the second entry None."""
 
 
 def spans(history: Iterable[Op]) -> Iterator[Span]:

@@ -12,7 +12,8 @@ from typing import Any, Final, NoReturn
 
 LEVELS_MAX: Final = 20
 CHARACTERS_MAX: Final = 1 << 22
-"""Longer texts are left to a parser that stops at their first error."""
+"""The fast parser refuses texts with more characters than this. They go to the general EDN parser,
+which stops at the first error instead of processing the whole text."""
 _TEXT: Final = re.compile(r'[:"]((?<=:)[^\s,;\\()\[\]{}]++|(?<=")(?:[^"\\]|\\.)*+)"?')
 """This matches a keyword or a string, and captures its text. It never has to search twice: a quote
 in a keyword is an error in the JSON, and a string without an end takes the rest."""

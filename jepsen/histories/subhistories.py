@@ -1,4 +1,5 @@
-"""Prepares histories for checkers of single objects, with indexes instead of times."""
+"""Pairs up a history's invocations and completions for the checkers of sets, locks and offsets,
+which compare operations by their positions in the history instead of their times."""
 
 from __future__ import annotations
 

@@ -31,7 +31,9 @@ async def rest(context: SimulatedContext, random: Random) -> None:
 
 
 async def trim(context: SimulatedContext, random: Random) -> None:
-    """Delete all records repeatedly during faults, unless the workload copies them."""
+    """Call DeleteRecords up to the end of every partition, twice a second while a fault is active.
+    Do nothing if the workload copies records between partitions, or is not one that sends and
+    polls."""
     if not isinstance(context.workload, QueueWorkload) or isinstance(
         context.workload, CopyWorkload
     ):
@@ -90,8 +92,8 @@ async def reach_healed(context: SimulatedContext, random: Random) -> None:
 
 
 async def reach_always(context: SimulatedContext, random: Random) -> None:
-    """Check that the cluster recovers soon after each heal, and that clients learn the serving
-    leaders even while one link is cut."""
+    """Check that the cluster recovers soon after each heal. Also check during a lasting fault, such
+    as one broken network link, that clients are told which brokers really lead the partitions."""
     healed = context.cluster.spawn(reach_healed(context, random))
     while not context.healed:
         await context.pause(LOOK_S)

@@ -35,14 +35,17 @@ from jepsen.checkers.transactions.dependencies import (
 
 _TIMES: Final = (PROCESS, REALTIME)
 _FREE: Final = (*_TIMES, ONWARD)
-"""These kinds of edges are merged with their neighbours, so they add nothing to the length."""
+"""These kinds of dependency edges (process order, real time, and the second half of a split `rw`
+edge) do not count toward a cycle's length, because the report merges them with adjacent edges."""
 _SUFFIXES: Final = {"": (), "-process": (PROCESS,), "-realtime": _TIMES}
-"""This maps a suffix of a cycle's name to the kinds of time edges that such a cycle may use."""
+"""This maps each suffix of Elle's anomaly names, as in `G1c-realtime`, to the ordering edges that
+such a cycle may use besides data dependencies: none, process order, or also real time."""
 
 STEPS_MAX: Final = 100_000
 """The search for a shorter cycle follows about this many edges in one component."""
 THOROUGH_MAX: Final = 100
-"""This many searches get STEPS_MAX. Later cycles are only counted, and get a hundredth."""
+"""Only this many searches for a short dependency cycle may follow STEPS_MAX edges each. Later
+searches get a hundredth of that, because their cycles are only counted, and not shown."""
 
 
 class Cycle(NamedTuple):
@@ -83,12 +86,16 @@ def find(
     process: bool = True,
     junctions: int = 0,
 ) -> Iterator[Cycle]:
-    """Find a short cycle in each component of the graph, named after its worst class.
+    """Yield a short cycle from each strongly connected component of the transactions' dependency
+    graph, named after the most severe anomaly that it shows (G0, G1c and so on).
 
-    A component has a second cycle only if that one is worse, but needs process order or real time,
-    or if it is disjoint from the first. `data` generates the edges. It is called again if there are
-    cycles, because there may be too many edges to store. `junctions` counts the extra nodes that
-    are not transactions (see `ONWARD`); they are numbered after the transactions.
+    A component yields a further cycle only if that one is disjoint from the first, or if it is more
+    severe but needs edges of process order or real time.
+
+    `data` generates the `ww`, `wr` and `rw` edges. It is called again if there are cycles, because
+    there may be too many edges to store. `junctions` is the number of auxiliary nodes, through
+    which many readers are linked to many writers with few edges. They are numbered after the
+    transactions.
     """
     after: list[list[int]] = [[] for _ in range(len(txns) + junctions)]
     for edge in chain(data(), txns.of_processes() if process and not realtime else ()):
@@ -126,10 +133,12 @@ def _inside(found: Sequence[Iterable[int]], edges: Iterable[Fields]) -> list[lis
 
 
 def _unsorted(after: Sequence[Sequence[int]], first: Sequence[int]) -> list[int]:
-    """Return the transactions that a topological sort leaves over: those in or after a cycle.
+    """Topologically sort the dependency graph, and return the transactions that are left over:
+    those in a cycle or reachable from one. Usually there are none, and this is fast to determine.
 
-    Usually there are none, and this is fast to determine. Real time needs no edges here:
-    transaction n waits until none is left whose `first` follower is n or earlier.
+    `after[n]` lists the successors of transaction n, and `first[n]` is the first transaction
+    invoked after n completed. Real-time order needs no edges here: n is held back until every
+    transaction m with `first[m] <= n` has been sorted.
     """
     waits = [1] * len(first) + [0] * (len(after) - len(first))
     for number in chain.from_iterable(after):
@@ -187,7 +196,8 @@ def components(after: Mapping[int, Iterable[int]]) -> list[list[int]]:
 
 
 def _cut(trail: list[int], node: int) -> list[int]:
-    """Pop the trail down to and including the node, and return what was popped."""
+    """Pop the depth-first search's stack `trail` down to and including `node`, and return the
+    popped nodes. They form one strongly connected component."""
     taken = [trail.pop()]
     while taken[-1] != node:
         taken.append(trail.pop())
@@ -196,7 +206,8 @@ def _cut(trail: list[int], node: int) -> list[int]:
 
 def _worst(edges: Sequence[Edge], steps: Iterator[int]) -> Iterator[Cycle]:
     known: dict[int, int] = {}
-    """This maps the first transaction of each cycle found to the rank of the cycle's suffix."""
+    """This maps the first transaction of each cycle found so far to the ordering edges that the
+    cycle was allowed: 0 for none, 1 for process order, and 2 for real time too."""
     kinds, tried = {edge.kind for edge in edges}, set[Any]()
     for class_ in _CLASSES:
         for level, (suffix, orders) in enumerate(_SUFFIXES.items()):
@@ -237,9 +248,11 @@ def _within(moves: _Moves, positions: Sequence[int]) -> _Moves:
 
 
 def _short(moves: _Moves, steps_max: int) -> list[Edge]:
-    """Return a cycle with as few `rw` edges as can be found, and then with few others.
+    """Return a short cycle of this strongly connected graph: with as few read-write (`rw`) edges as
+    about `steps_max` steps can find, and then with few other edges.
 
-    Edges that lead far back in time are tried first, as they are probably part of the anomaly.
+    The search starts at the transactions whose edges lead farthest back in time, as those edges are
+    probably part of the anomaly.
     """
     starts = sorted(moves, key=lambda position: min(later - position for later in moves[position]))
     steps = sum(map(len, moves.values()))
@@ -274,7 +287,9 @@ def _shortest(moves: _Moves, start: int) -> list[Edge]:
 
 
 def _joined(cycle: Sequence[Edge]) -> list[Edge]:
-    """Merge consecutive edges of process order and real time, and those at a junction."""
+    """Shorten a dependency cycle for the report. Consecutive edges of process order and real
+    time become one edge, and so do the two halves of an `rw` edge that passes through an
+    auxiliary node."""
     first = next(position for position, edge in enumerate(cycle) if edge.kind not in _FREE)
     joined: list[Edge] = []
     for edge in (*cycle[first:], *cycle[:first]):

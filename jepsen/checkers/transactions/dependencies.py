@@ -23,8 +23,9 @@ PROCESS: Final = "process"
 REALTIME: Final = "realtime"
 """In a real-time edge, the first transaction completed before the second was invoked."""
 ONWARD: Final = "onward"
-"""This kind continues an `rw` edge that ends at a junction, a node that is not a transaction.
-Through a junction, many readers reach many writers with few edges."""
+"""This kind of edge is the second half of a read-write dependency that passes through a junction:
+an auxiliary graph node that is not a transaction. Readers have `rw` edges to the junction, and it
+has `onward` edges to the writers. So n readers and m writers need n + m edges instead of n * m."""
 TXN: Final = "txn"
 
 
@@ -51,15 +52,22 @@ NONE: Final = -1
 
 
 class HistoryTransactions:
-    """This numbers a history's transactions, and keeps only their order, which `read` fills in."""
+    """This numbers a history's transactions in the order of their invocations, and records their
+    process order and real-time order. Those orders are complete once `read` has been iterated. The
+    transactions' values are not stored."""
 
     def __init__(self, history: Iterable[Op], *, every: bool = False) -> None:
-        """As in Elle, transactions may have any name. With `every`, all operations count."""
+        """Prepare to read the transactions of a history.
+
+        As in Elle, an operation is a transaction if it is named `txn`, or if its value is a list of
+        micro-operations, whatever its name. With `every`, all client operations count as
+        transactions.
+        """
         self._history = list(history) if isinstance(history, Iterator) else history
         self._every = every
         self.first = array("q")
-        """For each transaction, this has the first one that began after it had succeeded, or
-        NONE."""
+        """Item n is the number of the first transaction that was invoked after transaction n
+        completed successfully. It is NONE if transaction n did not succeed."""
         self._previous = array("q")
         """For each transaction, this has its process's previous successful one, or NONE."""
 
@@ -122,10 +130,12 @@ class HistoryTransactions:
                 yield before, number, PROCESS, None, None, None
 
     def followers(self) -> list[range]:
-        """Return the immediate followers of each transaction in real time.
+        """Return for each transaction its direct successors in real-time order, as a range of
+        transaction numbers.
 
-        These began after it completed, but before any other such transaction completed. All later
-        transactions come after one of them. Only `ok` transactions have a known end.
+        The direct successors of T were invoked after T completed, but before any other transaction
+        invoked after T completed. Every later transaction follows one of them, so it needs no edge
+        from T. Only successful transactions have a known end, and thus successors.
         """
         count = len(self)
         ends = [count] * (count + 1)
@@ -141,11 +151,13 @@ def of_versions(
     writers: Iterable[int | None],
     readers: Sequence[Sequence[int] | None],
 ) -> Edges:
-    """Yield the edges of one key, given the values, writers and readers of its versions in order.
+    """Yield the `ww`, `wr` and `rw` dependency edges of one key, given its versions in the order in
+    which they were written.
 
-    `readers` starts with those of the initial state. None instead of the readers of a version means
-    that it was written at an unknown time after the versions that were read. None as a writer means
-    that the writer is unknown, so there are no edges.
+    Version n has the value `values[n]`, the writing transaction `writers[n]`, and the reading
+    transactions `readers[n + 1]`; `readers[0]` read the initial state. If a version's readers are
+    None, it was never read, and is only known to come after all versions that were. A version whose
+    writer is None (unknown) is skipped.
     """
     old, before, saw = None, None, readers[0] or ()
     for value, writer, by in zip(values, writers, readers[1:], strict=True):

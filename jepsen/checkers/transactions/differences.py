@@ -14,7 +14,8 @@ LETTERS_MAX: Final = 120
 
 
 class TransactionText(NamedTuple):
-    """This is one part of a transaction as text. `marked` is where another read differs."""
+    """This is the text of one micro-operation of a transaction, split in three for highlighting.
+    `marked` is the piece in which this read differs from another read of the same key."""
 
     before: str
     marked: str = ""
@@ -57,8 +58,12 @@ def _short(value: Any) -> str:
 def parts(
     transactions: Mapping[str, Any], keys: Collection[Any]
 ) -> dict[str, list[TransactionText]]:
-    """Return each transaction's parts as text. Of many, those with the anomaly's `keys` are
-    kept."""
+    """Format the micro-operations of each named transaction as text, for the explanation of an
+    anomaly.
+
+    Of a transaction with more than PARTS_MAX micro-operations only that many are shown, preferably
+    those on `keys`, the keys involved in the anomaly.
+    """
     chosen = {name: _chosen(txn["value"], keys) for name, txn in transactions.items()}
     reads: dict[str, list[Any]] = {}
     for name, some in chosen.items():

@@ -47,11 +47,13 @@ def examples(
 
 
 def explain(anomaly: AnomalyFinding | Cycle, calls: Mapping[int, HistoryCall]) -> dict[str, Any]:
-    """Describe an anomaly: `text` for people, the `transactions` by the names used in it, and the
-    `keys` that matter.
+    """Return a dict that explains an anomaly of transactions, with these items:
 
-    A cycle also has `edges`, with the reason why the transaction `before` comes before the one
-    `after`.
+    - `text` is the explanation in prose, which calls the transactions T1, T2 and so on.
+    - `transactions` maps each of those names to the transaction's data.
+    - `keys` lists the keys involved.
+    - `edges`, only for a cycle, gives for each dependency the reason why the transaction `before`
+      must precede the transaction `after`.
     """
     if isinstance(anomaly, AnomalyFinding):
         involved, keys = _named(anomaly.transactions, calls), [anomaly.key]

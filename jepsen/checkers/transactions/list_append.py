@@ -26,8 +26,10 @@ from jepsen.histories.operation import FAIL, OK, Op, mention
 
 APPEND: Final = "append"
 SHORT: Final = 16
-"""In a transaction of up to this many parts, each append is looked up in the list that it read.
-Longer ones go straight to the full check for contradictions."""
+"""This is the largest number of micro-operations for which a shortcut is used. In such a short
+transaction, an append to a list that it has read triggers the full check for internal
+contradictions only if the value was already read. In a longer one it always does, because the
+lookups would cost more."""
 
 
 @gc_disabled()
@@ -146,7 +148,8 @@ class List:
         self._readers: list[list[int]] = [[]]
         """Item n lists the transactions that read exactly the first n values."""
         self._unseen: list[Any] = []
-        """These values were never read. If they were appended, they follow all that were read."""
+        """These values were appended, or may have been, but no read returned them. If they are in
+        the list, they come after all values that were read."""
 
     def read(self, reader: int, values: list[Any]) -> None:
         """Record that transaction `reader` read these values from the list."""
@@ -162,8 +165,8 @@ class List:
             self.forks.append((reader, values))
 
     def settle(self) -> None:
-        """Fix the order once the history is read. If reads disagree, the longest counts as
-        right."""
+        """Determine the order of the list's values, once the whole history has been read. If reads
+        contradict each other, the longest read is taken as the true order."""
         if self.forks:
             known = self.values
             reads = [(x, known[:length]) for length, some in enumerate(self._readers) for x in some]
@@ -223,7 +226,9 @@ class List:
                         yield AnomalyFinding("G1b", text, (reader, writer), self.key)
 
     def _updates(self) -> Iterator[AnomalyFinding]:
-        """Find appends to the same version. If a later read has them, there is also a cycle."""
+        """Yield a `lost-update` for transactions that read the same, longest state of the list, and
+        then each appended a value that nobody read. If a later read does return such appends, the
+        search for cycles finds the anomaly instead."""
         if len(self._unseen) > 1:
             writers = {self.appended[value] for value in self._unseen}
             for first, second in pairwise(sorted(writers.intersection(self._readers[-1]))):

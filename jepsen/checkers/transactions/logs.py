@@ -42,10 +42,13 @@ def judge(history: Iterable[Op]) -> Verdict:
 
 
 def _suspects(orders: VersionOrders) -> set[int]:
-    """Return the operations that may be in a cycle.
+    """Return the invocation numbers of the operations that may be in a cycle of transactions that
+    polled each other's records.
 
-    An edge leads to an operation that completes later, unless a record was polled before its send
-    completed. So all of a cycle completes between such polls and their sends.
+    An edge from a sender to a poller normally leads to an operation that completes later. A cycle
+    needs an edge that goes backwards: a poll that completed before the send whose record it
+    returned. So only the operations that complete between such a poll and its send, inclusive, can
+    be in a cycle.
     """
     change = Counter[int]()
     for log in orders.logs:

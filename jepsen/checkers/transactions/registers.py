@@ -37,7 +37,9 @@ from jepsen.histories.operation import FAIL, INVOKE, OK, Op
 
 WRITE, READ = "w", "r"
 DIRECT_MAX: Final = 16
-"""If a value's readers need more edges to later writers than this, a junction links them."""
+"""Each reader of a value needs an `rw` edge to each writer of a later value. If that makes more
+than this many edges, they are routed through one auxiliary graph node instead, to keep the graph
+small."""
 
 
 @gc_disabled()
@@ -73,17 +75,22 @@ class Register:
         self.writer: dict[Any, int] = {}
         """This maps each value to the transaction whose final write it was, unless that failed."""
         self.unfit: dict[Any, tuple[str, int]] = {}
-        """This maps each aborted or intermediate value to the anomaly of reading it, and its
-        writer."""
+        """This has the values that no other transaction may read: those of aborted transactions,
+        and those that their own transaction overwrote. Each maps to the anomaly that such a read
+        would be (G1a or G1b), and to its writer."""
         self.readers: dict[Any, list[int]] = {}
         self.updater: dict[Any, int] = {}
         """This maps each value to the first transaction that read it and then wrote the key."""
         self.later: dict[Any, set[Any]] = {}
         """This maps each value to values that are known to have been written after it."""
         self.observed: dict[tuple[Any, Any], int] = {}
-        """This maps (old, new) to a transaction that read `new` after `old` was already known."""
+        """This has pairs of values (old, new) whose order a read implies: a transaction read `new`,
+        although an earlier, completed transaction had already read or written `old`. Each pair maps
+        to the reading transaction."""
         self.newest: dict[int | str | None, tuple[Any, ...]] = {}
-        """During `follow`, this has the newest known values, by process or under None for all."""
+        """This has the register's newest values that completed transactions have read or written,
+        while `_Registers.follow` goes through the history. The key is a process if only process
+        order counts, and None if real-time order does."""
 
     def write(self, number: int, value: Any, previous: Any, *, failed: bool) -> None:
         """Add a write of a transaction, which may replace its `previous` one."""
@@ -114,7 +121,8 @@ class Register:
             yield from self._add_observed()
 
     def _add_observed(self) -> Iterator[AnomalyFinding]:
-        """Add the order that reads imply. Report a contradicting read instead of adding it."""
+        """Add to `later` the order of values that successive reads imply (`observed`). Where that
+        order would form a cycle, yield a `cyclic-versions` anomaly instead of adding it."""
         whole = {value: set(later) for value, later in self.later.items()}
         for old, new in self.observed:
             whole.setdefault(old, set()).add(new)
@@ -134,8 +142,11 @@ class Register:
                 yield AnomalyFinding("cyclic-versions", text, involved, self.key)
 
     def edges(self, junctions: Iterator[int]) -> Edges:
-        """Yield the key's dependency edges, using at most one of `junctions` for each value
-        read."""
+        """Yield the `ww`, `wr` and `rw` dependency edges of this key.
+
+        `junctions` supplies numbers for auxiliary graph nodes, which link many readers to many
+        writers with few edges. At most one is taken for each value that was read.
+        """
         key, writer = self.key, self.writer
         yield from self._overwrites()
         for old, readers in self.readers.items():
@@ -157,7 +168,12 @@ class Register:
                         yield before, writer[new], WW, key, old, new
 
     def _missed(self, old: Any, later: Sequence[Any], junctions: Iterator[int]) -> Edges:
-        """Yield edges from a value's readers to the writers of later values, in linear number."""
+        """Yield read-write (`rw`) edges from the transactions that read `old` to those that wrote
+        the `later` values.
+
+        If there would be many, they are routed through an auxiliary node taken from `junctions`, so
+        that their number grows with readers plus writers, and not with their product.
+        """
         key, writer, direct = self.key, self.writer, self.readers[old]
         if len(direct) * len(later) > DIRECT_MAX:
             junction, writers = next(junctions), {writer[new] for new in later}
@@ -183,10 +199,11 @@ class _Use:
     read: Any
     wrote: Any
     known: Any
-    """`read`, `wrote` and `known` are the values of the first read, last write and last of
-    either."""
+    """This is the value that the transaction most recently read from the register or wrote to it.
+    `read` is the value of its first read, and `wrote` that of its last write."""
     olds: tuple[Any, ...]
-    """These were the register's newest known values when the transaction began."""
+    """These are the register's newest values that earlier, completed transactions had read or
+    written when this transaction began."""
 
 
 class _Registers:
@@ -246,8 +263,12 @@ class _Registers:
             register.later.setdefault(old, set()).add(new)
 
     def follow(self, history: Iterable[Op], *, each_process: bool) -> None:
-        """Order each transaction's values after those of the transactions that completed before
-        it."""
+        """Derive the order of each register's values from the order of the transactions: what a
+        transaction reads or writes is no older than what those that completed before it began had
+        read or written.
+
+        With `each_process`, only earlier transactions of the same process count.
+        """
         running: dict[int | str, list[_Use]] = {}
         number = 0
         for op in history:
