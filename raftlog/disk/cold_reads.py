@@ -34,8 +34,8 @@ def pread_nowait(file: File, length: int, offset: int) -> bytes | None:
 
 
 class ColdReads:
-    """The context manager behind `SegmentLog.nowait`, which keeps the results of background
-    reads."""
+    """A context in which a log read that misses the page cache raises WouldBlock, and is then done
+    in the background. This object keeps the result for the caller's next attempt."""
 
     def __init__(self) -> None:
         self.reactor: Reactor | None = None
@@ -51,19 +51,21 @@ class ColdReads:
 
     @property
     def may_wait(self) -> bool:
-        """Whether a read may block: true outside the `with` block, or if there is no reactor."""
+        """Whether a read may block on the disk. It may outside of `SegmentLog.nowait`, or if no
+        reactor was set to run it in the background."""
         return not self._depth or self.reactor is None
 
     def forget(self) -> None:
-        """Drop all results, also those of running reads, because files were truncated or
-        replaced."""
+        """Discard the results of all background reads, even of those still running. Call this when
+        the log's files were truncated or replaced."""
         self._results = {}
 
     def read(self, key: Hashable, at_once: Callable[[], T | None], job: Callable[[], T]) -> T:
-        """Return the background read's result for `key`, or else that of the non-blocking
-        `at_once`.
+        """Read without blocking: return what a background read has stored under `key`, or else what
+        `at_once` finds in the page cache.
 
-        If there is neither, raise WouldBlock, whose `wait` runs `job` on the background thread.
+        If there is neither, raise WouldBlock, whose `wait` runs the blocking read `job` on the
+        background thread.
         """
         result: T | Exception | None = self._results.pop(key, None)
         if result is None:

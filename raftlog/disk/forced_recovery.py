@@ -34,7 +34,9 @@ __all__ = [
 
 
 def forced_term(term: int, last_term: int) -> int:
-    """Return the term for a forced recovery's entry, or raise Misconfigured if too few are left."""
+    """Return the Raft term in which a forced recovery makes a replica the only voter: TERM_JUMP
+    above both its current term and its last entry's. Raises Misconfigured if that is too close to
+    the largest possible term."""
     forced = max(term, last_term) + TERM_JUMP
     if forced + TERM_JUMP > MAX_TERM:
         raise Misconfigured(
@@ -45,10 +47,10 @@ def forced_term(term: int, last_term: int) -> int:
 
 
 def precedes_recovery(hard_state: HardState, recovery: str) -> bool:
-    """Return whether a replica's term is from before the forced recovery with the id `recovery`.
+    """Return whether a replica's term is from before the forced recovery with the id `recovery`, so
+    that the replica has missed that recovery.
 
-    Such a replica has not followed the recovery. A replica that was created since has either no
-    term yet, or a term of the recovered group.
+    A replica that was created since has either no term yet, or a term of the recovered group.
     """
     return 0 < hard_state.term < lowest_term(recovery)
 

@@ -1,13 +1,13 @@
-"""Remembers the directories of peers, to detect one that was wiped and reuses its id.
+"""Remembers the data directories of peers, to detect one that was wiped and reuses its id.
 
-A directory id stands for the promises made from its directory: votes, entries, acknowledgements.
-Formatting a wiped directory under its old id would make a replica that has lost them and could vote
-twice. The id does not show that. But each formatting draws a random number (`formatting` in
-`meta.properties`), and peers remember it: a directory that returns with another number is refused
+A replica is identified by its directory id. If a wiped directory were formatted under its old id,
+the replica would have forgotten its votes and acknowledged entries, and could vote twice. To detect
+that, formatting a directory draws a random number (`formatting` in `meta.properties`), and peers
+remember it. A directory that returns with another number is refused
 (`raftlog.engine.network.handshake`).
 
-The file is text, a line `<node>:<directory id> <formatting>` per directory, replaced as a whole and
-durable before the first frame of a new peer is accepted.
+The file is text, with a line `<node>:<directory id> <formatting>` per directory. It is replaced as
+a whole, and is durable before the first frame of a new peer is accepted.
 """
 
 from __future__ import annotations
@@ -63,8 +63,8 @@ class KnownPeers:
         self._by_node[replica.node] = replica
 
     def met(self, replica: ReplicaId | None) -> tuple[bytes, bytes]:
-        """Return the directory id of `replica` and the random number of its formatting, as
-        remembered.
+        """Return the directory id of the peer `replica`, and the random number that was drawn when
+        its directory was formatted.
 
         Both are empty if this node has never met the replica.
         """

@@ -27,8 +27,8 @@ _RECORD_BYTES: Final = _FIELDS.size + _CRC_BYTES
 
 
 class PeerRound(NamedTuple):
-    """The last durable group commit (`round`) that one process (`incarnation`) of a peer
-    reported."""
+    """The number of the last durable WAL group commit (`round`) that a peer has reported, and which
+    of its processes (`incarnation`) did so."""
 
     directory: bytes
     incarnation: int
@@ -36,8 +36,8 @@ class PeerRound(NamedTuple):
 
 
 def read_rounds(fs: FileSystem) -> dict[int, PeerRound]:
-    """Return each peer's stored group commit by node id. Damaged or unreadable records are
-    skipped."""
+    """Return, by node id, the last durable WAL group commit that each peer has reported. Damaged or
+    unreadable records are skipped."""
     rounds: dict[int, PeerRound] = {}
     with suppress(OSError), closing(fs.open(FILE_NAME)) as file:
         data = file.pread(min(file.size(), ENTRIES_MAX * _RECORD_BYTES), 0)
@@ -49,7 +49,8 @@ def read_rounds(fs: FileSystem) -> dict[int, PeerRound]:
 
 
 def write_rounds(fs: FileSystem, rounds: Mapping[int, PeerRound], *, sync: bool = False) -> None:
-    """Overwrite the peers' stored group commits in place, and block until that is done.
+    """Store the last durable WAL group commit that each peer has reported. This overwrites the file
+    in place, and blocks.
 
     Raises OSError, and DiskFailed after a failed sync.
     """
@@ -66,8 +67,8 @@ def write_rounds(fs: FileSystem, rounds: Mapping[int, PeerRound], *, sync: bool 
 
 
 def forget_rounds(fs: FileSystem) -> None:
-    """Durably delete the peers' stored group commits, so that their directories are accepted as
-    is."""
+    """Durably forget how far each peer's WAL had got, so that no peer's directory is refused as an
+    older copy of itself."""
     if fs.exists(FILE_NAME):
         fs.unlink(FILE_NAME)
         fs.sync_directory("")

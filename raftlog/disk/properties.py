@@ -53,18 +53,21 @@ FILE_NAME: Final = "meta.properties"
 LOCK_NAME: Final = ".lock"
 FORMAT_VERSION: Final = 1
 RECOVERED_VERSION: Final = 2
-"""A directory with a recovery id or abandoned replicas needs at least this `format.version`."""
+"""A data directory that records a forced recovery of the metadata quorum, or replicas that one gave
+up, needs at least this `format.version`."""
 FORMATTING_VERSION: Final = 3
-"""A directory with the key `formatting`, as all new ones have, needs at least this version."""
+"""A data directory needs at least this `format.version` if it has the key `formatting`, a random
+number drawn when it was formatted. All new directories have it."""
 UPGRADED_VERSION: Final = 4
-"""Versions from this one on add no keys. They only make earlier releases refuse the directory."""
+"""From this `format.version` on, `meta.properties` gets no new keys. Such a version only makes
+earlier releases refuse a data directory whose files they cannot read."""
 VERSION_MAX: Final = 7
 DIRECTORY_ID_BYTES: Final = 16
 FILE_BYTES_MAX: Final = 256 * 1024
 NODE_ID_MAX: Final = 2**31 - 1
 ABANDONED_MAX: Final = 128
-"""At most this many replicas can be abandoned, because the handshake between peers lists them
-all."""
+"""Forced recoveries can give up at most this many replicas for good, because the handshake between
+peers lists them all."""
 _KEYS: Final = ("format.version", "cluster.id", "node.id", "directory.id", "voters")
 _RECOVERY_KEYS: Final = ("recovery", "abandoned")
 _FORMATTING_KEYS: Final = ("formatting",)
@@ -109,8 +112,8 @@ class Properties(NamedTuple):
     """These 16 random bytes let peers notice that the directory was formatted again under the same
     id. They are empty if an earlier release formatted it."""
     upgraded: int = 0
-    """`mark_directory` has raised `format.version` this far above 3. It is 0 in an unmarked
-    directory."""
+    """This is the directory's `format.version` minus 3 if `mark_directory` has raised the version
+    to lock out earlier releases, and 0 otherwise."""
 
     @property
     def format_version(self) -> int:
@@ -278,8 +281,8 @@ def write_properties(fs: FileSystem, properties: Properties) -> None:
 def replace_properties(fs: FileSystem, properties: Properties) -> None:
     """Replace `meta.properties` of a formatted directory, atomically and durably.
 
-    Raises ValueError if that would change the directory, node or cluster id. A version that
-    `mark_directory` has set is never lowered.
+    Raises ValueError if that would change the directory, node or cluster id. A `format.version`
+    that was raised to lock out earlier releases is never lowered.
     """
     present = read_properties(fs)
     if present[:3] != properties[:3]:
@@ -289,7 +292,8 @@ def replace_properties(fs: FileSystem, properties: Properties) -> None:
 
 
 def mark_directory(fs: FileSystem, version: int) -> None:
-    """Make releases that do not read this `format.version` refuse the directory, durably.
+    """Durably raise the data directory's `format.version` to `version`, so that releases which do
+    not know that version refuse the directory.
 
     Raises OSError, DiskFailed and Misconfigured.
     """

@@ -17,8 +17,8 @@ T = TypeVar("T")
 
 RETRY_S = 0.01
 RETRIES_MAX = 30_000
-"""If the reserve does not help, an open is retried for five minutes. Then it counts as a failed
-write."""
+"""If closing spare descriptors does not help, opening a file is retried this often, which takes
+five minutes. Then it counts as a failed write."""
 _NAMES = {errno.EMFILE: "ulimit -n", errno.ENFILE: "fs.file-max"}
 
 
@@ -43,19 +43,26 @@ class Reserve:
         self._refilled = threading.Event()
 
     def refill(self) -> str | None:
-        """Fill the reserve, on the loop's thread. Return the name of a limit that prevents it, or
-        None."""
+        """Open spare descriptors until the reserve is full. Call this on the event loop's thread.
+
+        Return the name of the system limit that prevents that, such as "ulimit -n", or None on
+        success.
+        """
         self._loop = threading.get_ident()
         return self.take_back()
 
     @property
     def is_low(self) -> bool:
-        """Whether the reserve has only the descriptors left that are kept for the event loop."""
+        """Whether the spare descriptors are used up, except for the last few, which only the event
+        loop's thread may take."""
         return len(self._spare) <= self._for_loop
 
     def take_back(self) -> str | None:
-        """Fill the reserve like `refill`, on any thread, before others take a descriptor just
-        closed."""
+        """Open spare descriptors until the reserve is full, like `refill` but on any thread.
+
+        Call this right after closing a file, so that the reserve gets the freed descriptor before
+        other code does.
+        """
         try:
             while self._loop and len(self._spare) < self._size:
                 self._spare.append(system.spare_descriptor())
@@ -65,8 +72,8 @@ class Reserve:
         return None
 
     def retry(self, call: Callable[[], T]) -> T:
-        """Return the result of `call`. While it lacks a descriptor, free a spare one or wait, and
-        retry."""
+        """Run `call` and return its result. While it fails for lack of a file descriptor, close a
+        spare one or wait, and retry."""
         for _ in range(RETRIES_MAX):
             try:
                 return call()
@@ -77,8 +84,11 @@ class Reserve:
         return call()
 
     def retry_briefly(self, call: Callable[[], T]) -> T:
-        """Retry a `call` that is allowed to fail: never wait, and use at most half of the
-        reserve."""
+        """Run `call`, and close spare descriptors to retry it while it fails for lack of one.
+
+        This is for calls that are allowed to fail, so it never waits, and leaves half of the spare
+        descriptors.
+        """
         while len(self._spare) > self._size // 2:
             try:
                 return call()
@@ -98,14 +108,15 @@ class Reserve:
         self._refilled.wait(RETRY_S)  # Nothing tells when somebody else frees one.
 
     def close(self) -> None:
-        """Release the reserve."""
+        """Close all spare descriptors."""
         self._loop = 0
         while self._spare:
             os.close(self._spare.pop())
 
 
 class ReserveFileSystem(OsFileSystem):
-    """A file system that draws on a `Reserve` when the process has no free file descriptor."""
+    """A file system that closes one of the spare descriptors in its `Reserve` and retries, when the
+    process has reached its limit on open files."""
 
     def __init__(self, root: str | os.PathLike[str], reserve: Reserve, *, sync: bool) -> None:
         super().__init__(root, sync=sync)

@@ -165,8 +165,8 @@ class SegmentLog:
         *,
         segment_bytes: int = SEGMENT_BYTES,
     ) -> SegmentLog:
-        """Open the log up to index `trusted` (`RecoveredGroup.trusted`), or at its snapshot if
-        newer.
+        """Open the log, and keep its entries up to index `trusted`, which the write-ahead log knows
+        to be durable in these files. If the snapshot is newer, the log begins there.
 
         Later entries are truncated, because the write-ahead log has them. Raises CorruptLog if the
         files do not reach `trusted`.
@@ -417,8 +417,8 @@ class SegmentLog:
         return work
 
     def checkpoint(self) -> Checkpoint:
-        """Return the log's current end. Record it only after a sync job made now or later has
-        run."""
+        """Return a checkpoint at the log's current end. Write it to the write-ahead log only after
+        a `sync_job` that was made now or later has run."""
         segment = self._segments[-1] if self._segments else None
         detail = _DETAIL.pack(segment.first, segment.end) if segment else b""
         return Checkpoint(self._last, detail)
@@ -521,7 +521,8 @@ class SegmentLog:
         return partial(self.snapshot_writer(meta).write, parts, last=True)
 
     def snapshot_writer(self, meta: SnapshotMeta, *, received: bool = False) -> SnapshotWriter:
-        """Return a writer that does the work of `snapshot_job` in several steps.
+        """Return a writer that durably writes a new snapshot beside the current one, in several
+        steps.
 
         Set `received` for a snapshot that comes from the leader, and will be passed to `install`.
         """
@@ -563,8 +564,10 @@ class SegmentLog:
     def install(self, meta: SnapshotMeta, data: bytes | SnapshotWriter) -> None:
         """Durably replace the whole log by a snapshot. The log is empty afterwards.
 
-        A crash leaves either the old log or the snapshot alone. That requires an index above
-        `trusted`; `Wal.stage_reset` describes how to ensure it. A writer must have finished.
+        If `data` is a writer, it must have written its last part. A crash leaves either the old log
+        or the snapshot alone, provided that the snapshot's index is above the last one that the
+        write-ahead log has recorded as durable in these files. `Wal.stage_reset` describes how to
+        ensure that.
         """
         if not isinstance(data, SnapshotWriter):
             self.snapshot_writer(meta, received=True).write([data], last=True)

@@ -135,7 +135,8 @@ class SnapshotReader:
         self._fs = fs
         self._path = f"{path}/snapshot"
         self._crcs: dict[int, int] = {}
-        """This maps each cursor at which a read has ended to the running CRC up to there."""
+        """This maps each byte position at which a read of the snapshot has ended to the CRC up to
+        there, so that the next read can continue the checksum."""
 
     def size(self) -> int:
         """Return the size in bytes of the application's data in the snapshot."""

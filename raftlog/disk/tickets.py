@@ -15,13 +15,18 @@ from pathlib import Path
 from raftlog.disk.properties import FILE_NAME
 
 DIGITS_MAX = 18
-"""A ticket has at most this many decimal digits, so that it is a valid position in a file."""
+"""A ticket (a random file position, locked to prove write access) has at most this many decimal
+digits, so that it is a valid position."""
 
 
 @contextmanager
 def ticket_in(directories: Iterable[Path]) -> Iterator[int]:
-    """Yield a new ticket, and hold its lock in each of `directories` that is formatted and
-    writable."""
+    """Lock a random position of `meta.properties` in each of `directories`, and yield that
+    position.
+
+    This *ticket* proves to a node that the caller may write to its data directory. Directories that
+    are not formatted or not writable are skipped.
+    """
     ticket = secrets.randbelow(10**DIGITS_MAX)
     with ExitStack() as files:
         for directory in directories:
@@ -32,7 +37,8 @@ def ticket_in(directories: Iterable[Path]) -> Iterator[int]:
 
 
 def is_held(directory: Path, ticket: int) -> bool:
-    """Return whether another process holds the lock for `ticket` in this data directory."""
+    """Return whether another process has a write lock at position `ticket` of the directory's
+    `meta.properties`, which proves that it has write access."""
     with suppress(OSError), (directory / FILE_NAME).open("rb") as file:
         try:
             fcntl.lockf(file, fcntl.LOCK_SH | fcntl.LOCK_NB, 1, ticket)

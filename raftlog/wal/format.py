@@ -73,8 +73,9 @@ class RecordKind(IntEnum):
     TRUNCATE = 3
     """A truncation removes the group's entries from `index` on."""
     CHECKPOINT = 4
-    """A checkpoint has its log position in `index`, `term` and `base`, and the GroupLog's detail as
-    payload. `extra` is the index up to which the group's own files are durable."""
+    """A checkpoint record says that a Raft group's own log files are durable up to the index in
+    `extra`. Its log position is in `index`, `term` and `base`, and its payload is opaque data that
+    the group's log needs to reopen the files."""
     CREATE = 5
     """A group is created. The payload has the bytes with which the application describes the
     group."""
@@ -94,12 +95,14 @@ class RecordKind(IntEnum):
 
 
 FLAG_HAS_CHECKPOINT: Final = 1
-"""A CHECKPOINT row with this flag has a checkpoint. Without it, only the trusted index is valid."""
+"""This flag is set on a CHECKPOINT record whose position and payload are valid. Without it, the
+record only gives the index up to which the group's own files are durable."""
 FLAG_HAS_END: Final = 1
-"""An OFFLINE row with this flag has the replica's last index. Earlier releases ignore the flag, and
-drop it when they carry the record forward."""
+"""This flag is set on an OFFLINE record whose `index` field is the replica's last index. Earlier
+releases ignore the flag, and drop it when they copy the record to a newer segment."""
 FLAG_TORN: Final = 1
-"""This flag marks a REFERENCE row whose payload may never have been synced; see `references`."""
+"""Recovery sets this flag on a REFERENCE record (a pointer into another file) whose payload is
+missing and may never have been synced."""
 FLAG_LOST: Final = 2
 """An earlier release set this flag on a REFERENCE whose payload was missing. It is ignored now."""
 
@@ -132,30 +135,33 @@ class WalSegmentHeader(NamedTuple):
     """Segments are ordered by this number. It is 0 for a spare, a file that is not in use yet."""
     epoch: int
     previous: int
-    """This is the epoch of the previous segment. A mismatch reveals a missing segment in
-    between."""
+    """This is the previous segment's epoch, the random number that salts its checksums. A mismatch
+    reveals a missing segment in between."""
     first_round: int
     durable: int
     """Group commits up to this number were known to be durable when the header was written."""
     low: int
-    """Group commits from this number on were still needed when the header was written."""
+    """When this header was written, the log began at this group commit number: the earlier ones had
+    been recycled."""
     supersedes: int
-    """A copy made by recovery replaces the segments from this sequence number on. Any other segment
-    has its own sequence number here."""
+    """If recovery wrote this segment as a copy of the log's end, it replaces the segments from this
+    sequence number on. Any other segment has its own sequence number here."""
     size: int = 0
     """This many bytes of the file were durable before the header was written, so a shorter file has
     been truncated. It is 0 if unknown: the segment grows as it is written, or has version 1."""
 
 
 class GroupCommitHeader(NamedTuple):
-    """The header before a group commit's table and payloads."""
+    """The header of a group commit (one write to the WAL), which precedes its records and their
+    payloads."""
 
     flags: int
     round: int
     durable: int
     """Group commits up to this number were known to be durable when this one was written."""
     low: int
-    """Group commits from this number on were still needed, so recovery must find them."""
+    """When this header was written, the log began at this group commit number. Recovery must find
+    every group commit from there on."""
     records: int
     body_bytes: int
     body_crc: int
@@ -211,7 +217,8 @@ def decode_segment_header(sector: bytes) -> WalSegmentHeader | None:
 def encode_group_commit_header(
     epoch: int, header: GroupCommitHeader, salt: int | None = None
 ) -> bytes:
-    """Encode a group commit header; `body_crc` is the salted CRC of the table and the payloads."""
+    """Encode a group commit's header for the segment whose checksums are salted with `epoch`.
+    `header.body_crc` must be the salted CRC of the record headers and the payloads."""
     flags, number, durable, low, records, body_bytes, body_crc = header
     fixed = _GROUP_COMMIT.pack(
         GROUP_COMMIT_MAGIC, flags, epoch, number, durable, low, records, 0, body_bytes, body_crc
@@ -220,7 +227,8 @@ def encode_group_commit_header(
 
 
 def decode_group_commit_header(epoch: int, data: Buffer, at: int = 0) -> GroupCommitHeader | None:
-    """Decode the header at `at`; None if there is no valid header of this epoch."""
+    """Decode the group commit header at byte `at`. Return None if it is invalid, or was written for
+    another `epoch` (the random number of the segment that the file now holds)."""
     if len(data) - at < GROUP_COMMIT_HEADER_BYTES:
         return None
     magic, flags, found, number, durable, low, records, _, body_bytes, body_crc = (
@@ -237,7 +245,8 @@ def decode_group_commit_header(epoch: int, data: Buffer, at: int = 0) -> GroupCo
 
 
 def group_commit_headers(epoch: int, data: bytes) -> Iterator[tuple[int, GroupCommitHeader]]:
-    """Yield the position and content of each valid group commit header of this epoch in `data`.
+    """Yield the position and content of each valid group commit header in `data` that has the
+    segment's `epoch` (its random checksum salt).
 
     Headers are searched for at every byte, so they are also found behind damage.
     """

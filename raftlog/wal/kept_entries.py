@@ -49,8 +49,8 @@ _Wanted = dict[int, tuple[str, range]]
 
 
 class _File(NamedTuple):
-    """A file to write with one group's entries from one segment, and the older files it
-    replaces."""
+    """A file that will hold the entries of one offline Raft group from one WAL segment, and the
+    names of the older files that it replaces."""
 
     name: str
     records: list[_Record]
@@ -61,17 +61,18 @@ class WalTail(NamedTuple):
     """The entries that the write-ahead log holds for an offline group, after its checkpoint."""
 
     entries: list[Entry]
-    """The entries have consecutive indexes. Those that are listed in `lost` have an empty
-    payload."""
+    """These are the offline group's entries after its checkpoint, with consecutive indexes. An
+    entry whose payload could not be found is empty here, and is listed in `lost`."""
     lost: dict[int, str]
-    """This maps the index of each entry whose referenced payload is missing to an error message."""
+    """This maps an entry's index to an error message if the WAL only pointed to its payload in
+    another file, and the payload is missing there."""
     last_index: int | None
     """The group's log ended at this index. It is None if an earlier release did not record the
     end."""
 
     def continues(self, trusted: int) -> bool:
-        """Return whether the tail has every entry from index `trusted + 1` to the end of the
-        log."""
+        """Return whether these saved entries cover the group's log from index `trusted + 1` to its
+        end."""
         if not self.entries:
             return self.last_index is not None and self.last_index <= trusted
         return (self.entries[0].index, self.entries[-1].index) == (trusted + 1, self.last_index)
@@ -88,14 +89,15 @@ class KeptEntries:
         """This caches the folder's file names by prefix, because thousands of groups may look them
         up."""
         self._unsaved: list[tuple[WalSegment, dict[int, list[ScannedRow]]]] | None = None
-        """This caches the rows that `preview` found in the WAL segments and are not saved yet, by
-        group."""
+        """This caches, by segment and Raft group, the WAL records of offline groups that are not
+        yet saved to the folder. `preview` fills it."""
         self.is_saved = False
-        """This is true once `tail` was called after the last group went offline: all entries are
-        saved."""
+        """This is true if the entries of all offline groups are saved in the folder. `tail` sets
+        it, and it is cleared when another group goes offline."""
 
     def forget_listing(self) -> None:
-        """Drop the cached listing. Call this when another group goes offline, and after startup."""
+        """Drop the cached list of the files with saved entries. Call this when another Raft group
+        goes offline, and after startup."""
         self._listed, self._unsaved, self.is_saved = None, None, False
 
     def job(self, segment: WalSegment, states: Iterable[WalGroupState]) -> Callable[[], None]:
@@ -161,7 +163,8 @@ class KeptEntries:
         ]
 
     def _resolved(self, record: _Record) -> _Record:
-        """Turn a reference into an ordinary entry if its payload can be read now."""
+        """Replace a record that only points to a payload in another file by the full entry, if the
+        payload can be read now."""
         row, encoded = record
         if row.kind == RecordKind.REFERENCE:
             with suppress(OSError):
@@ -171,7 +174,8 @@ class KeptEntries:
         return record
 
     def _is_torn(self, row: ScannedRow, encoded: bytes) -> bool:
-        """Return whether the row is a reference whose payload a crash kept from reaching the disk.
+        """Return whether the record points to a payload in another file that a crash kept from
+        reaching the disk.
 
         An unreadable file does not count, because no crash makes a file unreadable.
         """
@@ -192,10 +196,11 @@ class KeptEntries:
         self._fs.rename(f"{self._folder}/{_UNFINISHED}", f"{self._folder}/{name}")
 
     def tail(self, group: int, known: RecoveredGroup) -> WalTail:
-        """Return the saved entries of an offline group. The jobs that save them must have run.
+        """Return the entries of an offline Raft group that were saved out of the WAL. The jobs that
+        save them must have run.
 
-        Afterwards the entries are durable without the group's own files, so those may be truncated
-        at their checkpoint.
+        Afterwards the saved files hold all payloads that could be read, so the group's own log
+        files may be truncated at their checkpoint.
         """
         stem = _stem(group, known.creation, known.hard_state)
         if not self.is_saved and self._listing():
@@ -210,7 +215,11 @@ class KeptEntries:
         segments: Iterable[WalSegment],
         unkept: Callable[[WalSegment], list[WalGroupState]],
     ) -> WalTail:
-        """Return what `tail` would return once the `unkept` groups are saved, but write nothing."""
+        """Return an offline Raft group's entries after its checkpoint, without writing anything.
+
+        They come from the saved files and from the WAL's `segments`. `unkept(segment)` lists the
+        groups whose entries are not yet saved out of that segment.
+        """
         if self._unsaved is None:
             self._unsaved = [
                 (segment, self._rows(segment, _wanted(segment, states)))

@@ -1,4 +1,5 @@
-"""The steps of `Wal.open`: verify the files, copy the unproven tail, remove old segments."""
+"""Recovers the write-ahead log for `Wal.open`: verifies its files, makes a synced copy of the end
+that may be only in the page cache, and removes old segments."""
 
 from __future__ import annotations
 
@@ -116,7 +117,7 @@ def _repair(
 
 
 def _remove_dead(fs: FileSystem, directory: str, listing: WalListing, live: set[str]) -> None:
-    """Remove the WAL files that are neither in `live` nor spares.
+    """Remove the WAL files that are neither segments in `live` nor preallocated for future use.
 
     Segments go strictly from the oldest on, and each removal is durable before the next, so that a
     crash never leaves a gap. File names do not show that order, because files are reused.
@@ -162,10 +163,11 @@ def _make_directory(fs: FileSystem, directory: str) -> None:
 
 
 def _make_space(fs: FileSystem, directory: str, listing: WalListing, result: WalScan) -> None:
-    """Free disk space for the copy of the log's end.
+    """Free disk space for the synced copy of the WAL's end that recovery is about to write.
 
-    Unfinished copies are always removed, and the spares if the copy might not fit otherwise. The
-    segments that the copy replaces are removed afterwards, which leaves space for new spares.
+    Unfinished copies are always removed, and preallocated files too if the copy might not fit
+    otherwise. The segments that the copy replaces are removed afterwards, which leaves space to
+    preallocate again.
     """
     for name in listing.unfinished:
         fs.unlink(f"{directory}/{name}")
@@ -185,10 +187,11 @@ def _replace_tail(
     payloads: Payloads,
     random: Random,
 ) -> list[WalSegment]:
-    """Replace the end of the log by a synced copy, and return the segments that are then live.
+    """Replace the end of the WAL by a synced copy, and return the segments that then make up the
+    log.
 
     The copy begins at the first segment that has a group commit which is not proven durable, or a
-    reference which no checkpoint covers.
+    record which only points to a payload in another file and which no checkpoint covers.
     """
 
     def stays(segment: WalSegment) -> bool:

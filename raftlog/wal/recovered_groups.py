@@ -21,11 +21,13 @@ from raftlog.wal.scan import GroupCommit, ScannedRow
 from raftlog.wal.state import GroupFact, WalGroupState, WalSegment
 
 Cuts = list[tuple[int, int]]
-"""A group's truncations are pairs of (ordinal of the record, first index removed). Both rise."""
+"""This lists a Raft group's truncations, each as (position of its record among all WAL records,
+first index removed). Both numbers rise along the list."""
 
 
 class ScannedGroup:
-    """The state of one Raft group during the scan. `state.last` is -1 until a record sets it."""
+    """The state of one Raft group while recovery reads the WAL. Its last index, `state.last`, is -1
+    until a record sets it."""
 
     __slots__ = ("created", "lowest_cut", "references", "run_start", "state")
 
@@ -39,8 +41,8 @@ class ScannedGroup:
         """This is the lowest index truncated since the group's last checkpoint, or 0 if none
         was."""
         self.references: list[tuple[int, int, int]] = []
-        """Each reference that is not truncated has its (index, group commit, file position)
-        here."""
+        """This lists the group's REFERENCE records (pointers to payloads in other files) that are
+        not truncated, as (entry index, group commit, position in the WAL file)."""
 
 
 class ScannedGroups:
@@ -53,8 +55,9 @@ class ScannedGroups:
         self.ordinal = 0
         self.control_records: dict[int, bytes] = {}
         self.missing: dict[int, dict[int, bytes | None]] = {}
-        """This has the encoded references whose payload was not found, by group and index. The
-        value is None if the write was torn, so that the entry was never acknowledged."""
+        """This has the WAL records that point to a payload in another file where it was not found,
+        by Raft group and index. The value is the encoded pointer, or None if the payload never
+        reached the disk, so that the entry was never acknowledged."""
 
     def apply(self, segment: WalSegment, found: GroupCommit) -> None:
         """Apply the records of a group commit."""
@@ -161,8 +164,8 @@ class ScannedGroups:
             references.pop()
 
     def needed_references(self) -> dict[int, set[int]]:
-        """Return the file positions of the references that no checkpoint covers, by group
-        commit."""
+        """Return the WAL records that point to a payload in another file and that no checkpoint
+        covers, as their file positions by group commit number."""
         needed: dict[int, set[int]] = {}
         for scanned in self.groups.values():
             for index, number, position in scanned.references:

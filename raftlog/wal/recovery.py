@@ -60,7 +60,8 @@ class WalListing:
     """The files in the WAL's directory, classified by their headers."""
 
     found: list[Found] = field(default_factory=list)
-    """These are the segments in log order, without those that a copy has replaced."""
+    """These are the WAL's segments in log order, except those that an earlier recovery has replaced
+    by a synced copy."""
     spares: list[tuple[str, int]] = field(default_factory=list)
     """Each spare (a preallocated, unused file) is listed with the size that its header states."""
     void: list[str] = field(default_factory=list)
@@ -68,8 +69,8 @@ class WalListing:
     next_number: int = 1
     next_sequence: int = 1
     unfinished: list[str] = field(default_factory=list)
-    """These are the `void` files that have no header, and can be removed at once. The other void
-    files are needed until the copy that replaces them is durable."""
+    """These WAL files have no header, and can be removed at once. The other files in `void` were
+    replaced by a copy, and are needed until that copy is durable."""
 
 
 @dataclass(slots=True)
@@ -101,10 +102,11 @@ class WalScan:
         return self.last.round - self.clean if self.last else 0
 
     def drop_shutdown_marker(self) -> None:
-        """Drop the marker of a clean shutdown, whose own sync may have failed or never started.
+        """Remove the empty group commit that marks a clean shutdown from the scan's result, because
+        its own sync may have failed or never started.
 
-        Its claim is still true: every group commit before it was durable when it was written. The
-        next group commit reuses its number.
+        It still proves that every group commit before it was durable. The next group commit reuses
+        its number.
         """
         if self.last is None or not self.clean:
             return
@@ -172,7 +174,8 @@ def _read_header(fs: FileSystem, path: str) -> WalSegmentHeader | None:
 def _in_force(
     headers: list[tuple[WalSegmentHeader, str]], void: list[str]
 ) -> list[tuple[WalSegmentHeader, str]]:
-    """Return the segments that no copy has replaced, in order, and add the others' names to `void`.
+    """Return the WAL segments that are still part of the log, in order. Add to `void` the names of
+    those that an earlier recovery has replaced by a copy.
 
     Going from the newest segment back, `floor` is the lowest sequence that a copy replaces. For
     example, if segment 7 supersedes 5, then 5 and 6 are void, and 4 and 7 remain.
@@ -193,10 +196,11 @@ def _in_force(
 
 
 def scan(listing: WalListing, directory: str) -> WalScan:
-    """Verify all group commits, and rebuild the groups' state. Raises CorruptLog.
+    """Verify all group commits of the WAL, and rebuild the Raft groups' state. Raises CorruptLog.
 
-    Segments before the first group commit that is still needed are left out. Only the last valid
-    header tells which that is, so the scan is repeated if it has included such segments.
+    A crash can bring back old segments that were already recycled. Only the last valid header tells
+    where the log really begins, so the scan is repeated without such segments if it has included
+    any.
     """
     found = listing.found
     while True:
@@ -225,7 +229,8 @@ def _begins_too_late(found: list[Found], result: WalScan, low: int) -> bool:
 
 
 def _refuse_missing(directory: str, found: list[Found], result: WalScan, low: int) -> None:
-    """Raise CorruptLog if the missing beginning of the log had been durable."""
+    """Raise CorruptLog if the group commits that are missing at the start of the WAL, from number
+    `low` on, had been durable."""
     durable = max(result.durable, *(item.header.durable for item in found))
     if durable >= low:
         raise CorruptLog(
@@ -283,7 +288,8 @@ def _walk_segment(item: Found, stop: int, result: WalScan) -> int:
 
 
 def _refuse_proof(rest: list[Found], position: int, number: int, directory: str) -> None:
-    """Raise CorruptLog if any header after the end of the scan states that `number` was durable."""
+    """Raise CorruptLog if a header later in the WAL proves that group commit `number`, which the
+    scan could not read, had been durable."""
     broken = rest[0].segment
     for item in rest:
         if item is not rest[0]:

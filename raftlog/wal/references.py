@@ -1,21 +1,24 @@
-"""Lets the WAL refer to a payload in a file of its group, so that large entries are written once.
+"""Lets a WAL record point to a payload in its Raft group's own log file, so that large entries are
+written only once.
 
-A REFERENCE record has the payload's path, position, length and checksum. Its group commit is
-durable when the WAL, that file and the file's name are all synced (`ReferencedFiles`), and nothing
-claims that it is durable before then.
+Such a REFERENCE record has the payload's path, position, length and checksum. Its group commit is
+durable when the WAL, that file and the file's name are all synced (`ReferencedFiles`), and is not
+recorded as durable before then.
 
-Recovery reads the payloads that no checkpoint covers, and writes them into its copy of the log's
-end as ordinary entries (`Payloads`). So nothing depends on the page cache, and a GroupLog is
-truncated and replayed as if there had been no references. A reference whose payload is not found
-stays in the copy, and every recovery looks again, because the file may only be inaccessible.
+Recovery replaces the end of the WAL by a synced copy. It reads the payloads that no checkpoint
+covers, and writes them into that copy as ordinary entries (`Payloads`). So nothing depends on the
+page cache, and a group's log is truncated and replayed as if there had been no references.
 
-- If the reference's group commit is not proven durable, the reference gets FLAG_TORN. The flag
-  preserves that fact, because the copy will be durable. If the file is accessible, the group's log
-  ends before this entry, which was never acknowledged. The other records stay, because recovery
-  sees the same after a trim has removed the file of a group commit that was durable.
+A reference whose payload is not found stays in the copy, and every recovery looks again, because
+the file may only be inaccessible. There are two cases:
+
+- The reference's group commit is not proven durable. It gets FLAG_TORN to preserve that fact,
+  because the copy will be durable. If the file is accessible, the group's log ends before this
+  entry, which was never acknowledged. The other records of the group commit stay, because a durable
+  one looks the same after retention has deleted the file.
 - Otherwise this one replica goes offline, and its files stay as they are.
 
-Neither applies if the GroupLog's snapshot covers the entry, which only the replay knows.
+Neither applies if the group's snapshot covers the entry, which only the replay knows.
 """
 
 from __future__ import annotations
@@ -67,25 +70,29 @@ class ReferencedFiles:
 
     def __init__(self) -> None:
         self.staged_bytes = 0
-        """This counts the payload bytes to which staged, still unwritten references point."""
+        """This counts the payload bytes in other files to which the queued, still unwritten WAL
+        records point."""
         self.written_bytes = 0
         self.groups: set[int] = set()
-        """These groups have references that no sync job covers yet."""
+        """These Raft groups have WAL records that point into their own log files, and no sync of
+        those files was scheduled yet."""
         self.damaged: list[tuple[int, str]] = []
-        """Storage threads append (group, reason) here for each file that could not be made
-        durable."""
+        """Storage threads append (Raft group, reason) here when they cannot sync a group's log file
+        to which WAL records point."""
         self._staged: list[tuple[int, PinnedFile]] = []
         self._written: deque[tuple[int, int, PinnedFile]] = deque()
         """Each file that awaits a sync has its (group commit, group, file) here, oldest first."""
 
     def stage(self, group: int, file: PinnedFile, size: int) -> None:
-        """Record that newly staged references of `group` point to `size` bytes of `file`."""
+        """Hold `file` for the next sync, because newly queued WAL records of `group` point to
+        `size` bytes in it."""
         self._staged.append((group, file))
         self.groups.add(group)
         self.staged_bytes += size
 
     def written(self, number: int) -> None:
-        """Record that the staged references were written, in group commits up to `number`."""
+        """Note that the queued REFERENCE records are now in the WAL, in group commits up to
+        `number`. The files that they point to await a sync from now on."""
         for group, file in self._staged:
             self._written.append((number, group, file))
         self._staged.clear()
@@ -112,30 +119,34 @@ class ReferencedFiles:
             self.damaged.append((group, str(error)))
 
     def durable(self, number: int) -> None:
-        """Release the files of the group commits up to `number`."""
+        """Release the files that are held for the group commits up to `number`, which are durable
+        now."""
         while self._written and self._written[0][0] <= number:
             self._written.popleft()[2].release()
 
 
 class Payloads:
-    """Turns references into ordinary entries while recovery copies the end of the log."""
+    """Replaces WAL records that only point to a payload in another file by ordinary entries, while
+    recovery makes its synced copy of the WAL's end."""
 
     def __init__(self, fs: FileSystem, groups: ScannedGroups, proven: int) -> None:
-        """Collect the references to resolve. Group commits up to `proven` are known to be
-        durable."""
+        """Find the REFERENCE records whose payloads recovery must read. Group commits up to
+        `proven` are known to be durable."""
         self._fs = fs
         self._groups = groups
         self._proven = proven
         self._needed = groups.needed_references()
 
     def needed_in(self, segment: WalSegment) -> bool:
-        """Return whether `segment` has references that no checkpoint covers."""
+        """Return whether `segment` has records that point to a payload in another file, and that
+        recovery needs because no checkpoint covers them."""
         return any(segment.first_round <= number <= segment.last_round for number in self._needed)
 
     def restore(self, segment: WalSegment, found: GroupCommit) -> tuple[bytes, list[bytes]] | None:
-        """Return a group commit's table and payloads, with its references resolved where possible.
+        """Return a group commit's record headers and payloads, with each REFERENCE record (a
+        pointer into another file) replaced by the full entry if that can be read.
 
-        Return None if the group commit has no reference that the replay needs.
+        Return None if the group commit has no such record that the replay needs.
         """
         needed = self._needed.get(found.header.round)
         if needed is None:
@@ -169,7 +180,8 @@ class Payloads:
 
 
 def as_entry(row: ScannedRow, payload: bytes) -> tuple[ScannedRow, bytes]:
-    """Return the ENTRY record that replaces the reference `row`, now that its payload is known."""
+    """Return the ENTRY record that replaces `row`, a record that only pointed to `payload` in
+    another file."""
     return row._replace(kind=RecordKind.ENTRY, flags=0, length=len(payload)), payload
 
 

@@ -31,19 +31,22 @@ class RecoveredGroup(NamedTuple):
 
     hard_state: HardState
     checkpoint: Checkpoint | None
-    """This is the group's newest checkpoint, or None if it has had none since its last reset."""
+    """This is the group's newest checkpoint (a position up to which its own log files were synced).
+    It is None if there was none since the group was created or a snapshot replaced its log."""
     creation: bytes
     """These are the bytes with which the application described the group in `Wal.stage_create`."""
     lowest_truncation: int
     """This is the lowest index truncated since `checkpoint` was recorded, or 0 if none was."""
     trusted: int
-    """The GroupLog's own files must be valid up to this index.
+    """Recovery reads the Raft group's entries up to this index from the group's own log files, and
+    later ones from the WAL.
 
-    It is min(checkpoint, lowest_truncation - 1), or the snapshot of a later reset, or 0. Open the
-    GroupLog with it: the log keeps exactly its entries up to `trusted` (or its snapshot, if that is
-    newer) and drops the rest. Files may be shorter than the checkpoint if they reach `trusted`,
-    because a file is cut once its TRUNCATE is durable. A file that does not reach `trusted` raises
-    CorruptLog.
+    It is the checkpoint's index, or the index before `lowest_truncation` if that is lower, or the
+    index of a snapshot that replaced the log later, or 0. Pass it when opening the GroupLog, which
+    keeps exactly its entries up to here (or its snapshot, if that is newer) and drops the rest.
+
+    The files may end before the checkpoint, because they are truncated once the WAL's TRUNCATE
+    record is durable. Files that do not reach this index raise CorruptLog.
     """
     last_index: int
     """The group's log ends at this index after the replay, unless the GroupLog's snapshot is
@@ -69,8 +72,9 @@ class _Cursor:
     ordinals: list[int]
     next_index: int
     matched: bool
-    """This is false while the group's snapshot is newer than its trusted index, and the WAL has
-    shown no entry with the snapshot's index and term. No entry is delivered until then."""
+    """This is true once the WAL's entries are known to continue the group's own log files. If those
+    end with a snapshot that the WAL has not recorded, it is false until the WAL shows an entry with
+    the snapshot's index and term. No entry is delivered until then."""
     missing: int | None = None
     """The replay of the group stopped at this index, because the entry's payload is missing."""
 
@@ -101,35 +105,37 @@ class Recovered:
         scanned = former_names.scanned_groups(scanned_groups, books)
         self._missing = scanned.missing
         self.incomplete = set(scanned.missing)
-        """These groups have references whose payload was not found. `replay` decides what happens
-        to them."""
+        """These Raft groups have WAL records that point to a payload in another file, where it was
+        not found. `replay` truncates such a group's log if the entry was never acknowledged, and
+        otherwise reports the group as lost."""
         self.truncate: Callable[[int, int], None]
-        """`Wal.open` sets this to `Wal.stage_truncate`, so that `replay` can cut off a torn
-        reference."""
+        """`replay` calls this with (group, index) to truncate a log at an unacknowledged entry
+        whose payload never reached the disk. `Wal.open` sets it to `Wal.stage_truncate`."""
         self._cuts = scanned.cuts
         self._segments = list(parts)
 
     def replay(
         self, opened: Mapping[int, LogPosition], deliver: Deliver, lost: Lost | None = None
     ) -> list[int]:
-        """Stream the surviving entries of the groups in `opened`, each beyond its position.
+        """Pass to `deliver` the WAL's entries that the Raft groups' own log files lack.
 
-        `opened` gives the end of each GroupLog as opened with `trusted`. `deliver(group, entries)`
-        is called with runs of entries without gaps, in order, at most about 1 MiB of payload (or
-        one entry) at once. Truncated entries are never delivered, so the caller has nothing to
-        truncate.
+        `opened` maps each group to the position at which its files end, after opening them up to
+        `RecoveredGroup.trusted`. `deliver(group, entries)` gets consecutive entries in order, at
+        most about 1 MiB of payload (or one entry) at once. Truncated entries are never delivered,
+        so the caller has nothing to truncate.
 
-        A GroupLog may end beyond `trusted` only because of its snapshot, if that became durable
+        A group's files may end beyond `trusted` only because of a snapshot that became durable
         before the WAL recorded it. Then later entries are valid only if the WAL's entry at that
         index has the snapshot's term (log matching). Groups where it has another term are returned:
         their log is the snapshot alone, and the caller must `stage_reset` each of them before
         staging anything else for it.
 
-        A log ends before a torn reference, and its truncation is staged. If the payload of a
-        durable one is missing, `lost(group, reason)` is called: that group must go offline.
+        A WAL record may only point to a payload in another file. If that payload never reached the
+        disk, the group's log ends before the entry, and a truncation is queued. If it had been
+        durable and is missing, `lost(group, reason)` is called, and that group must go offline.
 
-        Raises CorruptLog for that without `lost`, and if a log ends before `trusted` or entries are
-        missing.
+        Raises CorruptLog in that case if `lost` is None, and also if a log ends before `trusted` or
+        entries are missing.
         """
         cursors = {g: self._cursor(g, position) for g, position in sorted(opened.items())}
         ordinal = 0
@@ -145,8 +151,8 @@ class Recovered:
         return self._finish(cursors, lost or _refuse)
 
     def loss(self, group: int, end: int) -> str:
-        """Return why `replay` cannot complete a group's log that ends at index `end`, or "" if it
-        can."""
+        """Return an error message if a Raft group has lost the payload of a durable entry after
+        index `end`, where its own files end. Return "" otherwise."""
         for index, reference in self._missing.get(group, {}).items():
             if index > end:
                 return "" if reference is None else describe_loss(index, reference)
@@ -218,7 +224,8 @@ def _offer(cursor: _Cursor, ordinal: int, row: ScannedRow, batches: _Batches) ->
 
 
 class _Batches:
-    """Collects the entries of a group commit into bounded runs per group."""
+    """Passes the entries of one group commit to the replay's callback, in batches of limited size
+    that each belong to one Raft group."""
 
     def __init__(self, segment: WalSegment, deliver: Deliver) -> None:
         self._segment = segment

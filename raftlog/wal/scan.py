@@ -24,7 +24,7 @@ CHUNK_BYTES: Final = 1 << 20
 
 
 class ScannedRow(NamedTuple):
-    """A decoded row of a group commit's table, with the position of its payload in the file."""
+    """The decoded header of one WAL record, with the position of its payload in the file."""
 
     kind: int
     entry_kind: int
@@ -39,8 +39,8 @@ class ScannedRow(NamedTuple):
 
 
 class GroupCommit(NamedTuple):
-    """A group commit that was read from a WAL segment: its header, file position and table of
-    rows."""
+    """A group commit that was read from a WAL segment: its header, its file position, and the table
+    of its records' headers."""
 
     header: GroupCommitHeader
     position: int

@@ -86,8 +86,9 @@ class SegmentContents:
         ]
 
     def held(self, segment: WalSegment, among: Sequence[int] | None = None) -> list[WalGroupState]:
-        """Return the groups whose creation, vote, checkpoint or offline state has no durable record
-        after `segment`. If `among` is given, only those groups are checked."""
+        """Return the Raft groups whose creation, vote, checkpoint or offline state would be lost if
+        `segment` were recycled, because no later segment has a durable record of it. If `among` is
+        given, only those groups are checked."""
         states = map(self.groups.get, sorted(self.groups) if among is None else among)
         return [state for state in states if state is not None and state.held_in(segment)]
 

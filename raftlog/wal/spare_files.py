@@ -51,20 +51,23 @@ class Spares:
 
     @property
     def retired(self) -> int:
-        """The number of retired segments that are not yet reused or removed."""
+        """The number of old WAL segments that are no longer needed, but not yet reused or
+        removed."""
         return len(self._retired)
 
     @property
     def retired_bytes(self) -> int:
-        """The disk space held by retired segments, and by surplus spares that are being removed."""
+        """The disk space of the WAL files that are no longer needed, but not yet reused or removed:
+        old segments, and surplus preallocated files."""
         retired = sum(segment.capacity for _, segment in self._retired.copy())
         return retired + len(self._surplus) * self._segment_bytes
 
     def confirm(self, spares: Iterable[tuple[str, int]]) -> None:
-        """Write and sync the header of each of `spares` again. They are given as (name, size).
+        """Write and sync the header of each preallocated WAL file again. `spares` lists them as
+        (name, size).
 
-        A killed process may have turned a segment into a spare without syncing the new header. A
-        power loss could then bring that segment back after later ones were removed.
+        A killed process may have turned an old segment into such a file without syncing the new
+        header. A power loss could then bring that segment back after later ones were removed.
         """
         for name, size in spares:
             with closing(self._fs.open(f"{self._directory}/{name}")) as file:
@@ -73,8 +76,8 @@ class Spares:
         self._fs.sync_directory(self._directory)
 
     def adopt(self, name: str, size: int) -> None:
-        """Reuse a spare of an earlier process, or remove it if it is surplus or has the wrong
-        size."""
+        """Keep a WAL file that an earlier process preallocated, or remove it if it is surplus or
+        has the wrong size."""
         file = self._fs.open(f"{self._directory}/{name}")
         if len(self._ready) < self._wanted and file.size() == size == self._segment_bytes:
             self._ready.append((name, file))
@@ -83,7 +86,8 @@ class Spares:
         self._fs.unlink(f"{self._directory}/{name}")
 
     def take(self, bytes_needed: int) -> tuple[str, File] | None:
-        """Take a spare with space for `bytes_needed`, or None."""
+        """Take a preallocated WAL file with space for `bytes_needed`. Return its name and the open
+        file, or None if there is none."""
         if self._ready and bytes_needed <= self._segment_bytes:
             return self._ready.popleft()
         return None
@@ -105,10 +109,12 @@ class Spares:
     def job(
         self, durable: int, keep: int = 0, *, allocate: bool = True
     ) -> Callable[[], None] | None:
-        """Return a blocking job that reuses or removes retired segments and allocates spares.
+        """Return a blocking job that reuses or removes old WAL segments, and preallocates files for
+        future ones.
 
         Return None if there is nothing to do, or the previous job has not finished. `durable` is
-        the last durable group commit. Up to `keep` files stay as spares, even if fewer are wanted.
+        the last durable group commit. Up to `keep` preallocated files are kept, even if that is
+        more than the configured number.
         """
         if self._busy:
             return None
@@ -177,16 +183,17 @@ class Spares:
         self._ready.append((name, file))
 
     def _seal(self, file: File) -> None:
-        """Make the content and the size durable, then the header that states the size."""
+        """Sync a preallocated WAL file, and only then write and sync the header that states its
+        size."""
         file.sync()
         file.pwrite([encode_segment_header(SPARE._replace(size=self._segment_bytes))], 0)
         file.sync()
 
     def _fill(self, file: File, start: int) -> None:
-        """Fill the file with zeros from `start` to the size of a segment.
+        """Fill the file with zeros from `start` to the size of a WAL segment.
 
-        Raises ENOSPC unless space for another segment would remain, because the next start needs
-        that for its copy of the last segment.
+        Raises ENOSPC unless space for another segment would remain, because recovery after a crash
+        needs that to copy the last segment.
         """
         if (
             start < self._segment_bytes
@@ -197,7 +204,8 @@ class Spares:
             file.pwrite([memoryview(ZEROS)[: self._segment_bytes - at]], at)
 
     def close(self) -> None:
-        """Close the files. The next start finds retired segments again."""
+        """Close the preallocated files and the old segments. The next start finds the old segments
+        that were not yet reused or removed."""
         for _, file in (*self._ready, *self._surplus):
             file.close()
         for _, segment in self._retired:

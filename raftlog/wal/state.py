@@ -12,8 +12,8 @@ from raftlog.types import HardState
 from raftlog.wal.format import SEGMENT_HEADER_BYTES, salt_of
 
 NOT_RECORDED: Final = 2**64
-"""This stands for the group commit of a record that was never written. It is above every real
-one."""
+"""This placeholder is used instead of a group commit number for a record that was never written. It
+is larger than every real number."""
 PAGE_BYTES: Final = 4096
 _ZEROS: Final = memoryview(bytes(PAGE_BYTES))
 
@@ -27,9 +27,10 @@ class GroupFact(IntEnum):
     CREATION = 0
     HARD_STATE = 1
     CHECKPOINT = 2
-    """This stands for the group's checkpoint, together with its trusted index."""
+    """The group's checkpoint record says up to which index its own log files are durable."""
     OFFLINE = 3
-    """The group is offline. Once that is durable, its entries no longer keep a segment alive."""
+    """This record marks the replica as offline. Once it is durable, the group's entries no longer
+    prevent recycling, because they are saved to separate files."""
 
 
 class WalSegment:
@@ -63,16 +64,16 @@ class WalSegment:
         self.last_round = first_round - 1
         self.end = SEGMENT_HEADER_BYTES
         self.referenced_bytes = 0
-        """This counts the payload bytes to which the segment's references point. They count towards
-        the segment's size limit, because a start has to replay them."""
+        """This counts the payload bytes that the segment's records point to in other files. They
+        count towards the segment's size limit, because recovery has to replay them."""
         self.capacity = 0
-        """This many bytes are allocated on disk. A segment made from a spare starts with the
-        spare's size, which is durable and stated in the header. Any other starts with 0 and
+        """This many bytes of the segment's file are allocated on disk. A preallocated file starts
+        with its full size, which is durable and stated in the header. Any other starts with 0 and
         grows."""
         self.directory_synced = True
         self.claimed = False
-        """This is true once this process has synced the `witness` file with a group commit of the
-        segment."""
+        """This is true once this process has durably noted a group commit of this segment in the
+        `witness` file, which lets recovery notice if the segment is lost."""
         self.entries: dict[int, int] = {}
         """This maps each group to its last index in this segment that is not truncated."""
         self.kept: set[int] = set()
@@ -97,9 +98,10 @@ class WalSegment:
 
 
 class WalGroupState:
-    """What the WAL knows about one Raft group, including records that are only staged.
+    """What the WAL knows about one Raft group, including the records that are queued and not yet
+    written.
 
-    `held` and `safe_trusted` describe the part that is durable.
+    Only the fields `held` and `safe_trusted` are limited to records that are durable.
     """
 
     __slots__ = (
@@ -129,19 +131,22 @@ class WalGroupState:
         recycled the records that showed where its log ended."""
         self.is_marked_with_end = False
         self.cut_stamp = 0
-        """This is the WAL's count of truncations and resets, as of this group's latest one."""
+        """This is the value of the WAL's counter of truncations and snapshot installs at this
+        group's latest one. A checkpoint that was taken at a lower count is outdated."""
         self.checkpoint: Checkpoint | None = None
         self.trusted = 0
-        """The GroupLog's own files are durable, and match the current log, up to this index."""
+        """The Raft group's own log files are durable, and match its current log, up to this
+        index."""
         self.referenced = 0
-        """This process has staged no entry after this index as a reference."""
+        """No later entry than this index was written by this process as a reference, a WAL record
+        that only points to a payload in the group's own file."""
         self.last = 0
         self.held = [NOT_RECORDED] * len(GroupFact)
-        """For each GroupFact, this has the number of the group commit with its newest durable
-        record."""
+        """For each kind of state (creation, hard state, checkpoint, offline), this has the number
+        of the group commit that holds its newest durable record."""
         self.safe_trusted = 0
-        """This is `trusted` as far as the WAL has durably recorded it. Entries up to here may be
-        recycled."""
+        """A durable WAL record states that the Raft group's own log files are synced up to this
+        index. So the WAL may discard its copies of the entries up to here."""
 
     def truncate(self, last: int) -> None:
         """Lower the group's indexes for a staged truncation that keeps the entries up to `last`."""
@@ -151,8 +156,8 @@ class WalGroupState:
         self.referenced = min(self.referenced, last)
 
     def held_in(self, segment: WalSegment) -> bool:
-        """Return whether the group still needs a record, other than an entry, in `segment` or
-        before."""
+        """Return whether the group's newest durable creation, hard state, checkpoint or offline
+        record is in `segment` or in an older one."""
         return min(self.held) <= segment.last_round
 
 
@@ -218,11 +223,14 @@ class WalStatistics(NamedTuple):
     room_bytes: int
     """This many bytes can be written without allocating disk space."""
     spare_failed: str
-    """This says why the last spare could not be allocated (the disk is full), or is ""."""
+    """This has the error if the last preallocation of a WAL file failed because the disk is full,
+    and is "" otherwise."""
     referenced_bytes: int = 0
     """This counts the payload bytes that were written only to the groups' files, and not to the
     WAL."""
     files: int = 0
-    """This counts the WAL's files: live segments, retired segments and spares."""
+    """This counts the WAL's files: segments in use, old segments that await reuse or removal, and
+    preallocated files."""
     file_bytes: int = 0
-    """This is the disk space of all live segments, retired segments and spares."""
+    """This is the disk space of all WAL files: segments in use, old segments that await reuse or
+    removal, and preallocated files."""

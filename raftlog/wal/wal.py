@@ -86,16 +86,19 @@ WAL_SEGMENT_BYTES: Final = 64 * 1024 * 1024
 MAX_BYTES: Final = 1024 * 1024 * 1024
 SEGMENTS_MIN: Final = 4
 """The WAL's size limit allows at least this many segments: one that is being recycled, two that
-fill meanwhile, and the reserve."""
+fill meanwhile, and one that is reserved for votes, metadata and other small writes."""
 OFFLINE_REASON_MAX: Final = 1000
 """The recorded reason for going offline is cut to this many characters."""
 _ENTRY: Final = int(RecordKind.ENTRY)
 _pack_row: Final = ROW.pack
 GROUP_BYTES: Final = 1024
-"""This is about twice the most that `carry_forward` writes for one partition."""
+"""The WAL budgets this many bytes for each Raft group's description, vote and checkpoint, which it
+writes again before it recycles the segment that holds them. That is about twice the most that a
+partition needs."""
 FEW_GROUPS: Final = 256
-"""With fewer groups than this, the records carried forward fit easily into the smallest segment
-that a broker allows."""
+"""With fewer Raft groups than this, the WAL keeps no extra segments for their votes and
+checkpoints. Those records are written again when a segment is recycled, and so few fit easily into
+the smallest segment that a broker allows."""
 
 
 class Wal:
@@ -117,29 +120,30 @@ class Wal:
         self._contents = SegmentContents(opening.segments, groups, opening.low)
         self._cuts_staged = 0
         self._open: dict[int, WalGroupState] = dict(groups)
-        """These groups accept records. `_contents` also keeps a dropped group until the drop is
-        durable."""
+        """These Raft groups accept new records. A deleted group leaves this dict at once, but stays
+        in `_contents` until its DROP record is durable."""
         self._rows: list[bytes] = []
         self._payloads: list[Buffer] = []
         self._payload_bytes = 0
         self._staged_last: dict[int, int] = {}
         self._changes: list[PendingChange] = []
         self.control_records = opening.scanned_groups.control_records
-        """This has the values given to `set_control_record`, by key. Callers must not change it."""
+        """This has the small values that the WAL stores for the node as a whole
+        (`set_control_record`), by key. Callers must not change the dict."""
         self._due_controls: set[int] = set()
         self.references = ReferencedFiles()
         self.kept = KeptEntries(fs, directory)
         self._run_all = run_all
-        """This runs the syncs of the WAL and of the files it refers to, in parallel if the host
-        can."""
+        """This function runs the syncs of the WAL and of the files that its records point to, in
+        parallel where threads are available."""
         self._fs = fs
         self._directory = directory
         self._spares = spares
         self._witness = opening.witness
         self._segment_bytes = part_bytes
         self.max_bytes = MAX_BYTES
-        """This is the configured limit on the size of the WAL's files. `bound_bytes` may be
-        higher."""
+        """This is the configured limit on the total size of the WAL's files. The effective limit,
+        `bound_bytes`, is higher if this one allows too few segments."""
         self._random = random
         self._failed: Exception | None = None
         self._sealed = True
@@ -147,14 +151,15 @@ class Wal:
         process is never appended to."""
         self._next_sequence = opening.next_sequence
         self._previous_epoch = opening.segments[-1].epoch if opening.segments else 0
-        """The next segment's header names this epoch: that of the newest segment, even if it is
-        retired."""
+        """This is the epoch (the random checksum salt) of the newest segment, even if that was
+        recycled. The next segment's header repeats it, which chains the segments together."""
         self._owed = False
         """This is true if a group commit must be written even though nothing is staged, for example
         to record that a segment was recycled."""
         self._last_round = self._durable = opening.last_round
         self.first_round = opening.last_round
-        """This is the number of the last group commit that earlier processes wrote."""
+        """The log ended with this group commit number when it was opened. This process writes the
+        later ones."""
         self._completed: list[int] = []
         """When a sync job succeeds, its storage thread appends the last group commit that it
         covered."""
@@ -193,7 +198,8 @@ class Wal:
     # for an unknown group) stages nothing.
 
     def stage_create(self, group: int, creation: bytes) -> None:
-        """Create a group. Recovery returns `creation` for as long as the group exists."""
+        """Queue the record that creates a Raft group. `creation` is the application's own
+        description of the group, which recovery returns for as long as the group exists."""
         if group in self._contents.groups:
             raise ValueError(f"group {group} exists; ids are never reused")
         state = self._open[group] = self._contents.groups[group] = WalGroupState(group, creation)
@@ -225,8 +231,8 @@ class Wal:
     def stage_references(
         self, group: int, entries: Sequence[Entry], file: PinnedFile, positions: Mapping[int, int]
     ) -> None:
-        """Append entries like `stage_entries`, but write only references to payloads already in
-        `file`.
+        """Append entries like `stage_entries`, but for payloads that are already in `file`, write
+        only their location to the WAL (a REFERENCE record).
 
         `positions` maps an entry's index to its payload's position in the file; other entries are
         written whole. The group must have a checkpoint. The WAL releases the file once the
@@ -259,13 +265,18 @@ class Wal:
         self._stage_hard_state(state)
 
     def set_control_record(self, key: int, value: bytes) -> None:
-        """Keep a small value that belongs to no group. It is written with the next group commit,
-        but does not cause one. Releases up to feature level 9 refuse a log with control records."""
+        """Store a small value in the WAL under `key`, for the node as a whole and not for a Raft
+        group.
+
+        It is written with the next group commit, but does not cause one. Releases up to feature
+        level 9 refuse a log with such control records.
+        """
         self.control_records[key] = value
         self._due_controls.add(key)
 
     def _stage_controls(self) -> None:
-        """Put the due control records before all other staged records.
+        """Put the control records (node-wide values) that need writing at the front of the next
+        write.
 
         A large write is split into several group commits, and `recycle` relies on the first of them
         having the control records.
@@ -278,15 +289,17 @@ class Wal:
         self._due_controls.clear()
 
     def stage_empty_round(self) -> None:
-        """Write the next group commit even if it is empty: its sync shows the disk's speed."""
+        """Make the next `write_round` write a group commit even if no record is queued, so that the
+        caller can time a sync of the disk."""
         self._owed = True
 
     def stage_truncate(self, group: int, first_index: int) -> None:
-        """Truncate the group's log at `first_index`, which is removed too.
+        """Queue a record that removes the Raft group's entries from `first_index` on.
 
-        When `first_index` <= `trusted_index`, this record must be durable before the GroupLog cuts
-        its files: until then recovery expects them to reach the newest checkpoint and reference,
-        from then on at most to `first_index - 1`.
+        If `first_index` <= `trusted_index`, this record must be durable before the group truncates
+        its own log files. Until then, recovery expects those files to hold every entry that was
+        checkpointed or that the WAL points to. Afterwards it expects at most the entries before
+        `first_index`.
         """
         state = self._open[group]
         if first_index < 1:
@@ -303,12 +316,14 @@ class Wal:
     def stage_checkpoint(
         self, group: int, checkpoint: Checkpoint, as_of: int | None = None
     ) -> bool:
-        """Record that the GroupLog's files are durable up to `checkpoint`.
+        """Queue a record which states that the Raft group's own log files are durable up to
+        `checkpoint`.
 
-        The checkpoint must have been taken before the GroupLog's sync job ran, and not before a
-        truncation or reset: durable files may have been cut and written again since, even to the
-        same index and term. Returns False, and stages nothing, if the checkpoint is older than the
-        current one, or the log was cut since the stamp `as_of`.
+        The checkpoint must have been taken before those files were synced, and the log must not
+        have been truncated or replaced by a snapshot since: the files may then have been rewritten,
+        even to the same index and term. Returns False, and queues nothing, if the checkpoint is
+        older than the current one, or if `as_of` is given (a value of `stamp()`) and the log was
+        truncated or replaced after that call.
         """
         state = self._open[group]
         if as_of is not None and state.cut_stamp > as_of:
@@ -328,11 +343,12 @@ class Wal:
     def stage_uncut_checkpoint(
         self, group: int, checkpoint: Checkpoint, first: int, entries: Sequence[Entry]
     ) -> None:
-        """Stage a checkpoint for files that have not yet been truncated at index `first`.
+        """Queue a checkpoint for a Raft group whose own log files still await a truncation at index
+        `first`.
 
-        The truncation and the `entries` after it are staged again, so that no older segment is
-        needed for them. Nothing is staged unless all fits into one group commit: a crash must not
-        keep only the truncation.
+        The truncation and the `entries` that follow it are written to the WAL again, so that no
+        older segment is needed for them. Nothing is queued unless all fits into one group commit: a
+        crash must not keep only the truncation.
         """
         if len(self._rows) + len(entries) + 2 > RECORDS_MAX:
             return
@@ -348,8 +364,12 @@ class Wal:
         return self._open[group].checkpoint
 
     def stamp(self) -> int:
-        """Return the number of truncations and resets so far, for `stage_checkpoint`.
-        Deprecated."""
+        """Return how often any group's log was truncated or replaced since the WAL was opened.
+        Deprecated.
+
+        Given this count as `as_of`, `stage_checkpoint` rejects a checkpoint that a later truncation
+        has made invalid.
+        """
         former_names.warn("Wal.stamp", "Group.truncations")
         return self._cuts_staged
 
@@ -361,11 +381,12 @@ class Wal:
         self._cut(state, DROPPED)
 
     def stage_offline(self, group: int, reason: str, *, replace: bool = False) -> None:
-        """Take the group's replica offline until `stage_return`.
+        """Queue a record that marks this node's replica of the group as offline, until
+        `stage_return`.
 
         If it is offline already, the first reason is kept unless `replace` is set. While it is
-        offline, only a drop may be staged for it. Its records, such as its vote and checkpoint, are
-        carried forward like any other group's.
+        offline, only its deletion (`stage_drop`) may be queued. Its vote, checkpoint and other
+        state survive the recycling of segments like any other group's.
         """
         state = self._open[group]
         if replace or not state.offline:
@@ -378,10 +399,11 @@ class Wal:
             self._stage_offline(state)
 
     def tail(self, group: int, known: RecoveredGroup) -> WalTail:
-        """Return the entries of a durably offline group, after saving them outside the WAL's
-        segments.
+        """Return the entries that an offline Raft group has after its checkpoint. They are first
+        saved to files outside the WAL's segments.
 
-        This blocks, so call it before the event loop starts. Raises OSError.
+        The record that took the group offline must be durable. This blocks, so call it before the
+        event loop starts. Raises OSError.
         """
         if not self.kept.is_saved:
             for segment in list(self._contents.segments):
@@ -391,16 +413,20 @@ class Wal:
         return self.kept.tail(group, known)
 
     def preview_tail(self, group: int, known: RecoveredGroup) -> WalTail:
-        """Return what `tail` would, but write nothing: the entries may still need the group's
-        files."""
+        """Return the entries that an offline Raft group has after its checkpoint, without writing
+        anything.
+
+        Unlike `tail`, this does not save the entries, so their payloads may still exist only in the
+        group's own files.
+        """
         return self.kept.preview(group, known, self._contents.segments, self._unkept)
 
     def stage_return(self, group: int, checkpoint: Checkpoint, hard_state: HardState) -> None:
-        """Bring a durably offline group back into service. Its whole log must be durable in its own
-        files.
+        """Bring an offline replica back into service, with the log that ends at `checkpoint`.
 
-        The records drop the group and create it again, which every release understands. They must
-        be written in one group commit, or a crash could keep only the drop and lose the vote.
+        Its OFFLINE record must be durable, and so must its whole log, in its own files. The queued
+        records delete the group and create it again, which every release understands. They must be
+        written in one group commit, or a crash could keep only the deletion and lose the vote.
         """
         state = self._open[group]
         state.offline, state.has_end, state.is_marked_with_end = "", True, False
@@ -416,10 +442,10 @@ class Wal:
             segment.kept.discard(group)
 
     def stage_restart(self, group: int, creation: bytes) -> HardState:
-        """Bring a durably offline group back with an empty log, and return the term and vote it
-        keeps.
+        """Bring an offline replica back into service with an empty log, and return the term and
+        vote, which it keeps.
 
-        Like `stage_return`, this drops the group and creates it again.
+        Its OFFLINE record must be durable. The queued records delete the group and create it again.
         """
         hard_state = self._open[group].hard_state or NO_HARD_STATE
         state = self._open[group] = self._contents.groups[group] = WalGroupState(group, creation)
@@ -442,14 +468,18 @@ class Wal:
             self.synced(number)
 
     def stage_reset(self, group: int, meta: SnapshotMeta) -> None:
-        """A snapshot replaced the log, which is now empty and starts after `meta.position`.
+        """Queue a record which states that a snapshot has replaced the Raft group's log. The log is
+        now empty, and starts after `meta.position`.
 
-        The GroupLog must have installed it durably *before* this is written: from this record on
-        recovery relies on it. `Recovered.replay` handles a crash in between. If the log reaches the
-        snapshot's index (with another term there, or the snapshot would not be needed),
-        `stage_truncate(group, meta.position.index)` must be durable before the installation begins;
-        otherwise a crash leaves a log that ends before its checkpoint. That loses no committed
-        entry, because entries that differ from the snapshot's were never committed.
+        The group must have installed the snapshot durably in its own files *before* this is
+        written: from this record on recovery relies on it. `Recovered.replay` handles a crash in
+        between.
+
+        If the old log reaches the snapshot's index (with another term there, or the snapshot would
+        not be needed), `stage_truncate(group, meta.position.index)` must be durable before the
+        installation begins; otherwise a crash leaves a log that ends before its checkpoint. That
+        loses no committed entry, because entries that differ from the snapshot's were never
+        committed.
         """
         state = self._open[group]
         position = meta.position
@@ -467,13 +497,18 @@ class Wal:
         self._changes.append(PendingChange(state, GroupFact.CHECKPOINT, position.index))
 
     def trusted_index(self, group: int) -> int:
-        """Return the index up to which recovery relies on the group's own files; see
-        `stage_truncate`."""
+        """Return the index up to which recovery would read the Raft group's entries from the
+        group's own log files, and not from the WAL.
+
+        Those files may be truncated at or below this index only after the WAL's record of the
+        truncation is durable.
+        """
         state = self._open[group]
         return max(state.trusted, state.referenced)
 
     def has_checkpoint(self, group: int) -> bool:
-        """Return whether a recovery would open the group's files, instead of creating them."""
+        """Return whether the WAL has a checkpoint or a snapshot position for the Raft group. If so,
+        recovery opens the group's own log files; if not, it creates them anew."""
         state = self._open[group]
         return state.checkpoint is not None or state.trusted > 0
 
@@ -656,7 +691,9 @@ class Wal:
         self._written_bytes += size
 
     def _segment_for(self, size: int, vectors: list[Buffer]) -> WalSegment:
-        """Choose the segment for `size` bytes. The header of a new one goes first in `vectors`."""
+        """Return the segment to which the next write of `size` bytes goes, and start a new one if
+        the current one is too full. A new segment's header is added to `vectors`, the buffers of
+        that write."""
         if not self._sealed:
             segment = self._contents.segments[-1]
             used = segment.end + segment.referenced_bytes
@@ -764,8 +801,9 @@ class Wal:
         """Mark the group commits up to `round_number` as durable, after their sync job has
         returned.
 
-        Raises ValueError if no job that covers `round_number` has returned. The groups in
-        `references.damaged` must not acknowledge their entries.
+        Raises ValueError if no job that covers `round_number` has returned. If a Raft group's own
+        file, to which WAL records point, could not be synced, the group is listed in
+        `references.damaged`, and must not acknowledge its entries.
         """
         if self._failed is not None:
             raise self._failed
@@ -788,10 +826,12 @@ class Wal:
 
     @property
     def parts_for_groups(self) -> int:
-        """The number of complete segments that should stay unrecycled, which grows with the groups.
+        """The number of full WAL segments to leave unrecycled. It grows with the number of Raft
+        groups.
 
-        With fewer, the records that are carried forward could fill each new segment, and recycling
-        would never end.
+        Recycling a segment writes the votes and checkpoints that it holds to the newest one. With
+        fewer segments, these records alone could fill each new segment, and recycling would never
+        end.
         """
         groups = len(self._open)
         return 0 if groups < FEW_GROUPS else groups * GROUP_BYTES // self._segment_bytes
@@ -803,17 +843,18 @@ class Wal:
         return max(self.max_bytes, (self.parts_for_groups + SEGMENTS_MIN) * self._segment_bytes)
 
     def _ceiling(self) -> int:
-        """Return how much of `bound_bytes` ordinary entries may use.
+        """Return how many bytes of the WAL's size limit ordinary entries may use.
 
-        The rest is the reserve for votes, metadata, trims, checkpoints, and writes that are under
-        way.
+        The rest is reserved for votes, metadata, entries that delete old records, checkpoints, and
+        writes that are under way.
         """
         segments = self.bound_bytes // self._segment_bytes
         return (segments - max(1, (segments - self.parts_for_groups) // 8)) * self._segment_bytes
 
     @property
     def bytes_for_entries(self) -> int:
-        """The bytes that entries may still use. It is negative once the WAL's reserve is in use."""
+        """The bytes of ordinary entries that still fit under the WAL's size limit. It is negative
+        once the space that is reserved for votes and metadata is in use."""
         used = self._spares.retired_bytes + min(self.part_used_bytes, self._segment_bytes)
         for segment in self._complete_segments():
             used += segment.weight
@@ -821,24 +862,30 @@ class Wal:
 
     @property
     def is_long(self) -> bool:
-        """Whether over a third of the space for entries is used, apart from segments that always
-        stay."""
+        """Whether the WAL has used over a third of the space that it allows for entries, so that
+        recycling is urgent. The segments that are never recycled (`parts_for_groups`) do not
+        count."""
         free_bytes = self._ceiling() - self.parts_for_groups * self._segment_bytes
         return 3 * self.bytes_for_entries < 2 * free_bytes
 
     @property
     def is_full(self) -> bool:
-        """Whether the WAL has used all its space for entries, and more than half of its reserve."""
+        """Whether the WAL is close to its size limit: it has used all its space for entries, and
+        more than half of the space that is reserved for votes and metadata."""
         return 2 * self.bytes_for_entries < self._ceiling() - self.bound_bytes
 
     def bytes_beside_copy(self) -> int:
-        """Return how many bytes of entries still leave the disk enough space for the next recovery.
+        """Return how many more bytes of entries can be written while leaving the disk enough space
+        for a crash recovery.
 
-        Recovery copies the log from the first segment with references on. A new byte may take up
-        space four times: in the WAL, in its group's file, and in two copies, because a start that
-        is killed leaves a copy, which the next one copies. The result limits writers only while
-        recycling will shorten the copy. Otherwise it is `bound_bytes`, and the copy has to fit into
-        the application's reserve.
+        Recovery makes a copy of the WAL, from the first segment whose records point to payloads in
+        other files. So a new byte may take up space four times: in the WAL, in its Raft group's own
+        file, and in two copies (a recovery that is killed leaves its copy, which the next one
+        copies again).
+
+        This limit applies only while recycling a segment would shorten the copy. Otherwise the
+        result is the WAL's size limit, and the copy has to fit into the disk space that the
+        application keeps free.
         """
         segments = self._contents.segments
         referring = [segment.sequence for segment in segments if segment.referenced_bytes]
@@ -852,7 +899,8 @@ class Wal:
             return self.bound_bytes
 
     def may_grow(self) -> bool:
-        """Return whether the disk has `bound_bytes` free, so that it can afford optional files."""
+        """Return whether the disk has at least as much free space as the WAL's whole size limit. If
+        so, the WAL can afford to delay recycling, and to keep extra preallocated files."""
         try:
             return usable_bytes(self._fs, self._directory) >= self.bound_bytes
         except OSError:
@@ -862,9 +910,11 @@ class Wal:
         return self._contents.segments[: None if self._sealed else -1]
 
     def surplus_parts(self) -> list[int]:
-        """Return the sequence numbers of the complete, durable segments that should be recycled.
+        """Return the sequence numbers of the full, durable WAL segments that should be recycled,
+        oldest first.
 
-        The newest segments are left out, up to the size of `parts_for_groups` segments.
+        With many Raft groups, the newest full segments are left out, so that the groups' votes and
+        checkpoints are not rewritten endlessly; see `parts_for_groups`.
         """
         segments, stay = self._complete_segments(), self.parts_for_groups * self._segment_bytes
         while segments and (stay := stay - max(self._segment_bytes, segments[-1].weight)) >= 0:
@@ -877,13 +927,13 @@ class Wal:
         return self._contents.dirty_through(sequence)
 
     def held_through(self, sequence: int) -> list[int]:
-        """Return the groups whose records `carry_forward` would stage again for segment
-        `sequence`."""
+        """Return the Raft groups whose description, vote, checkpoint or offline state must be
+        written again (`carry_forward`) before WAL segment `sequence` can be recycled."""
         return [state.group for state in self._contents.held(self._contents.segment(sequence))]
 
     def retirable(self) -> Iterator[RetirablePart]:
-        """Yield the complete and durable segments, oldest first. Each takes a pass over all
-        groups."""
+        """Yield the full, durable WAL segments, oldest first, each with the work to do before it
+        can be recycled. Computing each item takes a loop over all Raft groups."""
         contents = self._contents
         for segment in self._complete_segments():
             if segment.last_round <= self._durable:

@@ -33,7 +33,8 @@ NAME: Final = "witness"
 MARKER_SUFFIX: Final = ".used"
 MARKER_TEXT: Final = b"There is a write-ahead log in the directory beside this file.\n"
 SLOT_BYTES: Final = 4096
-"""Each of the two records has a page of its own, so that a torn write never damages both."""
+"""The witness file stores the last durable group commit number in two alternating slots of this
+size. Each slot is a whole page, so that a torn write never damages both."""
 SLOTS: Final = 2
 MAGIC: Final = b"QRWITNES"
 VERSION: Final = 1
@@ -43,9 +44,11 @@ _CRC: Final = Struct("<I")
 
 
 class Witness:
-    """The open `witness` file of a log, created if missing. Raises OSError and CorruptLog.
+    """The open `witness` file of a WAL, which stores the number of the last durable group commit,
+    so that recovery notices if the log's end is lost.
 
-    The caller syncs the directory to make a new file's name durable.
+    The file is created if it is missing; the caller then syncs the directory. Raises OSError and
+    CorruptLog.
     """
 
     def __init__(self, fs: FileSystem, directory: str) -> None:
@@ -86,11 +89,12 @@ class Witness:
         self.used = True
 
     def record_sync(self, number: int, segments: Sequence[WalSegment]) -> None:
-        """Record that `segments` were synced up to group commit `number`.
+        """Write to the witness file that the WAL is durable up to group commit `number`, after a
+        sync of `segments`.
 
-        The witness itself is synced only if one of the segments is recorded for the first time.
-        This runs on a storage thread. Concurrent jobs may record in any order: each record is true,
-        and the next one corrects one that is too old.
+        The witness file itself is synced only for the first sync of each segment. This runs on a
+        storage thread. Concurrent calls may come in any order: each number is true, and the next
+        call corrects one that is too low.
         """
         if number:
             self.mark_used()
@@ -102,7 +106,7 @@ class Witness:
                 segment.claimed = True
 
     def sync(self) -> None:
-        """Make the record durable."""
+        """Sync the witness file, so that the group commit number in it survives a power loss."""
         self._file.sync()
 
     def close(self) -> None:
