@@ -1,12 +1,14 @@
-"""Decides which entries are written only to their group's file; see `raftlog.wal.references`.
+"""Decides when a payload is written only to its group's own file, with just a reference (a pointer
+to those bytes) in the write-ahead log instead of a copy. See `raftlog.wal.references`.
 
-A reference saves writing the bytes again, and costs a sync of one more file, for which all groups
-wait. So it is chosen where it saves more than it costs:
+A reference saves writing the bytes twice, but the group's file must then be synced together with
+the write-ahead log, and all groups wait for that. So it is chosen where it saves more than it
+costs:
 
-- The first PARALLEL_SYNCS files of a sync need `min_bytes` each, the next ones twice as much, and
-  so on. Further entries in one of these files cost nothing.
-- The sync also writes what the file got before without references, so large appends must be a fair
-  share of the group's bytes.
+- The first PARALLEL_SYNCS files of a sync need an append of `min_bytes` each, the next ones twice
+  as much, and so on. Further entries in one of these files cost nothing.
+- Syncing a file also writes its earlier unsynced entries, which the write-ahead log has copies of.
+  So large appends must be a fair share of the group's bytes.
 """
 
 from __future__ import annotations
@@ -22,33 +24,37 @@ from raftlog.types import Entry, EntryKind, Role
 from raftlog.wal.wal import WAL_SEGMENT_BYTES, Wal
 
 PARALLEL_SYNCS = threshold(8, tiny=(1, 2))
-"""A host syncs this many groups' files concurrently, in addition to the write-ahead log."""
+"""This many groups' files are synced concurrently with the write-ahead log, when that log only
+points to payloads in those files instead of copying them."""
 ENTRY_BYTES_MIN = 1024
-"""A smaller payload is copied into the write-ahead log, because it is hardly longer than a
-reference."""
+"""A payload below this size is always copied into the write-ahead log, because a record that points
+to it in the group's own file would hardly be shorter."""
 BACKLOG_PER_BYTE = 8
-"""Each byte of a large append justifies syncing this many earlier unsynced bytes of the same
-file."""
+"""Writing a large append only to its group's file requires a sync of that file, which also flushes
+the earlier unsynced bytes. Each byte of such an append is considered worth flushing this many
+earlier ones; with more, it is copied into the write-ahead log."""
 
 
 class References:
-    """Stages new entries in the write-ahead log: as copies, or, where that is cheaper, as
-    references to the group's own file."""
+    """Adds new entries to the write-ahead log's next group commit: as copies, or, where that is
+    cheaper, as records that only point to the payloads in the group's own file."""
 
     def __init__(self, wal: Wal, checkpoint: Callable[[Group], None]) -> None:
         self.min_bytes = 0
-        """A group must append at least this much payload in one pass to be worth a sync of its own
-        file. 0 turns references off."""
+        """If a group appends at least this much payload at once, the write-ahead log may point to
+        the bytes in the group's own file instead of copying them, at the cost of syncing that file.
+        0 means that it always copies."""
         self._wal = wal
         self._checkpoint = checkpoint
         self._referable: dict[type, bool] = {}
         self._direct: dict[type, bool] = {}
 
     def stage(self, group: Group, ready: Ready) -> None:
-        """Stage a Ready's entries in the write-ahead log.
+        """Add a Ready's entries to the write-ahead log's next group commit.
 
-        To be staged as references, they are first appended to the group's log. `group.appended`
-        then keeps the engine from appending them again.
+        If that log is only to point to their payloads instead of copying them, they are first
+        appended to the group's own log. `group.appended` then keeps the engine from appending them
+        again.
         """
         entries, end = ready.entries, None
         if self.min_bytes and self._pays(group, ready):
@@ -95,10 +101,12 @@ class References:
         return not group.backlog_bytes
 
     def _has_checkpoint(self, group: Group) -> bool:
-        """Return whether the group has a checkpoint, and request one if not.
+        """Return whether the write-ahead log has a checkpoint of the group's own files, and request
+        one if not.
 
-        References need one. Without it, a start creates the log anew and needs all its entries,
-        even those whose files a trim has removed.
+        Until it has, payloads must be copied into the write-ahead log. Without a checkpoint,
+        recovery rebuilds the group's log from all its entries, and could not follow pointers into
+        files that have been deleted from the log's start.
         """
         if self._wal.has_checkpoint(group.id):
             return True

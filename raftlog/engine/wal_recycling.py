@@ -34,31 +34,38 @@ from raftlog.wal.wal import Wal
 
 MANY_LOGS = threshold(256, tiny=(2,))
 WAIT_US_EACH = 3_000
-"""A sweep that has to sync `MANY_LOGS` or more is postponed by this time for each log."""
+"""If `MANY_LOGS` or more groups' logs must be synced before old segments of the write-ahead log can
+be recycled, the recycling is postponed by this time for each log."""
 START_SEGMENTS_MAX = 2
-"""After a start, the first sweep is not postponed if there are more old segments than this. A
-process that always exits early would pile them up."""
+"""After a start, old segments of the write-ahead log are recycled without the usual delay if there
+are more than this many. Otherwise a process that always exits early would pile them up."""
 TURNS = 5
 TURN_US = 100_000
-"""Nodes stagger their sweeps by node id, at most this far apart. All turns end within a quarter of
-a segment's lifetime."""
+"""Each node delays the recycling of its write-ahead log by (node id % `TURNS`) times this, so that
+a group's replicas do not all sync at once. Under load the unit shrinks, to keep every delay below a
+quarter of the time in which a segment fills."""
 GROUPS_PER_STEP = threshold(256, tiny=(1, 3))
-"""The records of this many groups are carried forward at a time. Tens of thousands at once would
-block the event loop for longer than an election timeout."""
+"""Before old segments of the write-ahead log are recycled, the votes and checkpoints in them are
+written again, for this many groups at a time. Tens of thousands at once would block the event loop
+for longer than an election timeout."""
 STEPS_AHEAD = 2
-"""A sweep keeps this many steps in flight, so that the disk works on one while a busy event loop
-learns that the other has ended."""
+"""Before old segments of the write-ahead log are recycled, the groups' files are synced in batches.
+This many batches are submitted at a time, so that the disk has the next one even if the event loop
+is slow to notice that one has ended."""
 SEGMENTS_PER_STEP = threshold(4, tiny=(1,))
 SPARES_MAX = 8
 SPARES_US = 10_000_000
-"""Recycled files stay as spares until the log has had nothing to recycle for this time, or for as
-long as `SPARES_MAX` segments used to last."""
+"""Recycled segment files of the write-ahead log are kept for reuse. The surplus ones are deleted
+once nothing has been recycled for this long, or for the time that `SPARES_MAX` segments took to
+fill, if that is shorter."""
 FIRST_SWEEP_US = 1_000_000
-"""A sweep is assumed to take this long, until the first one has been measured."""
+"""One round of recycling the write-ahead log's old segments is assumed to take this long, until the
+first one has been measured."""
 PAUSED_US = 10_000
 NO_SPACE_US = 1_000_000
-"""A sweep is retried after `PAUSED_US` if a paused group has stopped it, and after `NO_SPACE_US` if
-a full disk has."""
+"""If a segment of the write-ahead log cannot be recycled yet, the next attempt comes after
+`PAUSED_US` if the cause is a group whose files are being truncated or replaced, and after
+`NO_SPACE_US` if it is a full disk."""
 
 
 @dataclass(slots=True)
@@ -68,10 +75,11 @@ class _Sweep:
 
     segments: deque[int]
     dirty: list[tuple[int, int]]
-    """These groups have entries in the segments. Each is listed with the index that its checkpoint
-    has to reach."""
+    """These groups have entries in the segments to be recycled. Each is listed as (group id, index
+    up to which its own files must be synced first)."""
     held: list[int]
-    """These groups have other records in the segments, which must be written again."""
+    """These groups have records other than entries, such as votes and checkpoints, in the segments
+    to be recycled. Those records must first be written again at the end of the write-ahead log."""
     began_us: int
     steps: int
     begun: int = 0
@@ -90,8 +98,8 @@ class WalRecycler:
         checkpoint: Callable[[list[Group], Callable[[], None]], None],
         node: int,
     ) -> None:
-        """`checkpoint` syncs some groups (`Checkpoints.step`). `reactor` must stop the engine when
-        a callback raises an exception."""
+        """`checkpoint(groups, done)` syncs the files of those groups and records their checkpoints
+        (`Checkpoints.step`). `reactor` must stop the engine when a callback raises an exception."""
         self._wal = wal
         self._reactor = reactor
         self._groups = groups
@@ -103,15 +111,16 @@ class WalRecycler:
         self._active = -1
         self._rolled_us = self._tending_us = reactor.now_us()
         self._segment_us, self._sweep_us = 0, FIRST_SWEEP_US
-        """These are how long the last segment took to fill, and how long the last sweep took."""
+        """These are how long the write-ahead log's last segment took to fill, and how long the last
+        round of recycling old segments took."""
         self._due_us: int | None = None
         self._timer: Timer | None = None
         self._sweep: _Sweep | None = None
         self._spares = 0
 
     def check(self) -> None:
-        """Start recycling if the write-ahead log was just opened, or has moved to a new segment.
-        The engine calls this in every pass that writes."""
+        """Start recycling old segments if the write-ahead log was just opened, or has moved to a
+        new segment. The engine calls this after every group commit."""
         active = self._wal.active_sequence
         if active != self._active:
             now_us = self._reactor.now_us()
@@ -127,8 +136,12 @@ class WalRecycler:
         self._is_stopped = True
 
     def horizon_us(self) -> int:
-        """Estimate for how long the write-ahead log's free space has to last: the rest of the
-        current sweep at its speed so far, plus a margin that grows with its age."""
+        """Estimate the time until recycling next frees space in the write-ahead log, so that
+        writers can be throttled to make the free space last.
+
+        The estimate is the rest of the recycling in progress at its speed so far, plus a margin
+        that grows the longer it runs.
+        """
         sweep = self._sweep
         if sweep is None:
             waited_us = self._reactor.now_us() - self._tending_us if self._busy else 0
@@ -144,8 +157,8 @@ class WalRecycler:
         self._timer = self._reactor.call_at(due_us, partial(self._after_durable, then))
 
     def _work(self, *, allocate: bool = True) -> None:
-        """Sweep the segments that are complete. If there are none, allocate any missing spare
-        files."""
+        """Start or schedule the recycling of the write-ahead log's full segments. If there are
+        none, preallocate any missing files for future segments."""
         if self._busy or self._is_stopped:
             return
         wal, now_us = self._wal, self._reactor.now_us()
@@ -176,10 +189,11 @@ class WalRecycler:
             self._work()
 
     def _tend_files(self, then: Callable[[], None], *, allocate: bool) -> None:
-        """Reuse or remove recycled files in the background, allocate a spare if `allocate` is set,
-        and call `then`.
+        """In the background, prepare the files of recycled segments for reuse or delete them, and
+        then call `then`. With `allocate`, also preallocate a file for a future segment.
 
-        After a failed allocation, the next is tried when the log moves to another segment.
+        After a failed allocation, the next is tried when the write-ahead log moves to another
+        segment.
         """
         job = self._wal.prepare_spare_job(keep=self._spares, allocate=allocate)
         was_busy, self._busy = self._busy, True
@@ -232,8 +246,9 @@ class WalRecycler:
             self._step(sweep)
 
     def _recycle(self, sweep: _Sweep) -> None:
-        """Recycle the next few segments of a sweep, and release their files before anything else
-        begins."""
+        """Recycle the next few segments in `sweep`, now that recovery no longer needs their
+        records. Their files are prepared for reuse or deleted before the next segments are
+        recycled."""
         count = 0
         while sweep.segments and count < SEGMENTS_PER_STEP:
             keep = self._wal.keep_job(sweep.segments[0])

@@ -1,12 +1,16 @@
-"""Sends the commit indexes of many groups with the one heartbeat between two peers.
+"""Piggybacks the commit indexes of many Raft groups on the one heartbeat that two nodes share.
 
 Otherwise a group that was written to once would tell each follower its commit index with a
 heartbeat of its own, which doubles the messages of that write.
 
-The group's leader does not wait for the outcome, and hibernates. So a follower must get every
-index, or the shared heartbeat must stop covering its group. A list that is lost is made again, a
-follower that is behind stays on the list, and one that cannot take an index refuses the group. Only
-one list is unanswered at a time, so a peer that is late gets no more work.
+The group's leader does not wait for the index to arrive, and stops its timer. So either the
+follower gets every index, or the group must go back to sending its own heartbeats:
+
+- If a heartbeat or its reply is lost, its groups' indexes are sent again.
+- If the follower still lacks committed entries, its group stays queued for the next heartbeat.
+- If the follower cannot accept an index, its reply removes the group from the shared heartbeat.
+
+Only one heartbeat with indexes is unanswered at a time, so a slow peer gets no more work.
 """
 
 from __future__ import annotations
@@ -31,19 +35,20 @@ class CommitNotices:
         """These groups have a commit index to send. The one that has waited longest comes first."""
         self._sent: list[tuple[int, int, int]] = []
         self._sequence = 0
-        """The heartbeat with this sequence number carried the unanswered list `_sent`."""
+        """This is the sequence number of the heartbeat that carried the commit indexes in `_sent`,
+        which the peer has not confirmed yet."""
 
     def add(self, group_ids: Iterable[int]) -> None:
-        """Queue the commit indexes of these groups, which have risen. Groups that the heartbeat to
-        this peer does not cover are ignored."""
+        """Queue these groups, whose commit indexes have risen, for the next shared heartbeat to the
+        peer. Groups that still send the peer heartbeats of their own are ignored."""
         covered = self._leads.terms
         for group_id in group_ids:
             if group_id in covered:
                 self._due[group_id] = None
 
     def take(self, sequence: int, groups: dict[int, Group]) -> list[tuple[int, int, int]]:
-        """Return the (group, term, commit index) triples for heartbeat `sequence`, or none while an
-        earlier list is unanswered."""
+        """Return the (group, term, commit index) triples to put into heartbeat `sequence`. The
+        result is empty while the peer has not answered an earlier heartbeat that carried some."""
         if self._sent:
             return []
         self._sequence = sequence
@@ -67,7 +72,8 @@ class CommitNotices:
         """Handle the peer's reply to heartbeat `sequence`: record that its commit indexes have
         arrived, or queue them again if they were lost.
 
-        The caller must already have uncovered the groups that the peer refused.
+        The caller must already have removed from the shared heartbeat the groups that the reply
+        refuses.
         """
         if sequence < self._sequence:
             return
@@ -81,7 +87,7 @@ class CommitNotices:
                 group.node.commit_arrived(self._replica, commit)
 
     def clear(self) -> None:
-        """Drop all pending commit indexes, because the heartbeat to this peer no longer covers any
-        group."""
+        """Drop all commit indexes that wait to be sent to the peer, because all groups have gone
+        back to sending it heartbeats of their own."""
         self._due.clear()
         self._sent = []

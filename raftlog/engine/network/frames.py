@@ -25,13 +25,15 @@ OFFLINE = 67
 `heartbeats.encode_offline`."""
 ROUND = 68
 """A frame of this type has the number of the last durable group commit in its sender's write-ahead
-log. See `identities`."""
+log. The receiver remembers it, to recognize an older copy of the sender's disk later (see
+`identities`)."""
 DUPLICATE_NODE = 69
 """A frame of this type warns its receiver of a second process with the same node id, and gives that
 process's address."""
 TIMELINES = 70
-"""A frame of this type has the sender's view of the nodes' `timelines`. It is sent only to peers
-whose hello has that field."""
+"""A frame of this type has what the sender knows about the processes that have run on each node's
+data directory (see `timelines`). It is sent only to peers whose handshake shows that they support
+it."""
 
 _HEAD = Struct(">IBB")
 _ROUND = Struct(">IBBQ")

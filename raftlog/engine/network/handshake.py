@@ -88,7 +88,8 @@ class IncompatibleDirectory(PeerFault):
 
 
 class PeerProcess(NamedTuple):
-    """This describes the last process of a node that a peer was connected to."""
+    """This describes one process of a node, as the peer that was last connected to it remembers
+    it."""
 
     directory: bytes
     incarnation: int
@@ -113,8 +114,8 @@ class Hello(NamedTuple):
     """The sender's directory was formatted with these initial voters. The tuple is empty if they
     are unknown."""
     recovery: str = ""
-    """This identifies the forced recovery of the metadata quorum, and is empty if there was
-    none."""
+    """This identifies the forced recovery (`quorate cluster recover`, after the metadata quorum
+    lost its majority) that the sender went through. It is empty if there was none."""
     abandoned: tuple[ReplicaId, ...] = ()
     """A forced recovery of the sender's directory gave up these replicas, which may never connect
     again."""
@@ -122,19 +123,23 @@ class Hello(NamedTuple):
     """This random id was drawn when the directory was formatted, and reveals a second formatting
     under the same directory id. It is empty if unknown."""
     met: tuple[bytes, bytes] = (b"", b"")
-    """The sender last knew the receiving node with this directory id and this `formatting`."""
+    """This is the receiving node's directory id and its `formatting` (the random id drawn when that
+    directory was formatted), as the sender last saw them. It reveals a directory that was wiped and
+    formatted again under its old id."""
     nonce: bytes = b""
     """A node with a shared secret draws this for each connection, so that a `proof` cannot be
     replayed. It is empty without a secret."""
     first_round: int | None = None
-    """The write-ahead log ended at this group commit when the sender's process opened it; see
-    `identities`. Earlier releases send None, and do not know the frames ROUND and
+    """This is the number of the last group commit in the sender's write-ahead log when its process
+    started. A peer that has heard a higher one knows that the sender runs on an outdated copy of
+    its disk (see `identities`). Earlier releases send None, and do not know the frames ROUND and
     DUPLICATE_NODE."""
     knows: PeerProcess | None = None
     """This is the last process of the receiving node that the sender knows of, if any."""
     timelines: Mapping[ReplicaId, Timeline] | None = None
-    """This has the sender's own timeline, and the latest run of each other node. It is empty if the
-    sender keeps none. Earlier releases send None, and do not know the frame TIMELINES."""
+    """This lists the processes that have run on the sender's data directory, and the latest one on
+    each other node's, to detect copied disks. It is empty if the sender keeps no such records.
+    Earlier releases send None, and do not know the frame TIMELINES."""
 
 
 def hello_of(properties: Properties, incarnation: int) -> Hello:

@@ -1,15 +1,18 @@
-"""Coalesced heartbeats: one small frame per peer and interval covers every steady group.
+"""Encodes coalesced heartbeats: one small frame per peer and interval replaces the Raft heartbeats
+of all groups with a steady leader.
 
-A leader that has sent a follower a heartbeat of the group itself *covers* the group for that
-follower: it adds (group, term) to the list of the next peer heartbeat, and from then on each
-heartbeat covers all listed groups by their count and a digest. The follower keeps the same list and
-stops its election timers for the groups in it; when the peer's heartbeats stop, or when a group has
-moved on to another term or leader, the group is uncovered and runs its own election timer again. In
-doubt a group is uncovered: covering is an optimisation and never decides anything.
+A group is *covered* for a follower while this shared heartbeat stands in for its own. Once the
+leader has sent the follower one ordinary heartbeat, it adds (group, term) to a list in the next
+shared heartbeat. From then on each shared heartbeat carries only that list's length and digest. The
+follower keeps the same list, and stops the election timers of the groups in it. When the peer's
+heartbeats stop, or a group has another term or leader, the group is uncovered and runs its own
+election timer again. In doubt a group is uncovered: covering is an optimisation and never decides
+anything.
 
-Lists live as long as one connection. An answer names the groups the follower does not (or no
-longer) hold, and tells whether count and digest agree; on a mismatch the leader starts over with a
-heartbeat marked `fresh`. With many groups, that one has the whole list, so that none has to wake.
+Lists live as long as one connection. A reply names the groups that the follower does not (or no
+longer) hold, and tells whether length and digest agree; on a mismatch the leader starts over with a
+heartbeat marked `fresh`. With many groups, that one has the whole list, so that no group has to
+restart its timer.
 
 A heartbeat may end with the commit indexes of covered groups (`commits`). Earlier releases refuse
 such a frame, and read all others.
@@ -26,13 +29,15 @@ from raftlog.errors import PeerFault
 from raftlog.types import Buffer
 
 ADDITIONS_MAX = 65_535
-"""One heartbeat adds at most this many groups to the covered list, and later ones add the rest. The
-limit is high, because a group that waits costs more than one that is added."""
+"""One shared heartbeat takes over the heartbeats of at most this many further Raft groups, and
+later ones add the rest. The limit is high, because a group that keeps sending its own heartbeats
+costs more than one that is added."""
 COMMITS_MAX = 1_000
 """One heartbeat carries at most this many commit indexes, and later ones carry the rest."""
 REMOVALS_MAX = 65_535
-"""One heartbeat removes, or one reply refuses, at most this many groups, which is all that the
-frame can count. With more, the list starts over, and all its groups have to wake."""
+"""One shared heartbeat, or its reply, removes at most this many groups from the list of those that
+it stands in for, because the frame counts them in 16 bits. With more, the list is cleared, and all
+its groups restart their own timers."""
 
 _FRESH, _HAS_COMMITS = 1, 2
 _HEAD = struct.Struct("<QBIQHH")
@@ -56,8 +61,8 @@ def _mix(group: int, term: int) -> int:
 
 
 class CoveredSet:
-    """Holds the groups that a shared heartbeat covers, each with its term, and a digest by which
-    two peers compare their sets."""
+    """Holds the Raft groups whose own heartbeats are replaced by the one heartbeat between two
+    nodes, each with its term. Both nodes keep such a set, and compare them by a digest."""
 
     __slots__ = ("digest", "terms")
 
@@ -93,15 +98,17 @@ class PeerHeartbeat(NamedTuple):
 
     sequence: int
     fresh: bool
-    """If this is true, the follower clears its set before it applies `added`."""
+    """If this is true, the receiver first forgets all groups that the sender's heartbeats stood in
+    for, and then starts a new list with `added`."""
     count: int  # type: ignore[assignment]  # takes the name of tuple.count
     digest: int
     added: list[tuple[int, int]]
-    """These (group, term) pairs are covered from this heartbeat on."""
+    """From now on, the sender's heartbeats stand in for the Raft heartbeats of these (group, term)
+    pairs too."""
     removed: list[int]
     commits: Sequence[tuple[int, int, int]] = ()
-    """Each (group, term, commit index) triple gives the follower a covered group's new commit
-    index."""
+    """Each (group, term, commit index) triple tells the receiver the new commit index of a group
+    that it follows, so that the group needs no heartbeat of its own for that."""
 
 
 def encode_heartbeat(beat: PeerHeartbeat) -> bytes:
@@ -143,7 +150,9 @@ def _decode_commits(view: memoryview) -> list[tuple[int, int, int]]:
 
 
 def encode_reply(sequence: int, agrees: bool, refused: Iterable[int]) -> bytes:
-    """Encode the reply: whether the sets agree, and the groups that the follower refuses."""
+    """Encode the reply to a shared heartbeat. `agrees` tells whether both nodes have the same list
+    of groups that the heartbeat stands in for, and `refused` are the groups that the follower wants
+    removed from that list."""
     groups = list(refused)
     return _REPLY.pack(sequence, agrees, len(groups)) + b"".join(map(_GROUP.pack, groups))
 
@@ -170,7 +179,8 @@ def encode_offline(groups: Iterable[int]) -> list[bytes]:
 
 
 def decode_offline(body: Buffer) -> tuple[bool, list[int]]:
-    """Decode a frame of offline groups to (true if it starts a new list, groups)."""
+    """Decode a frame that lists a peer's offline groups. Return whether it replaces the earlier
+    list (rather than continuing it), and the group ids."""
     if len(body) % _GROUP.size != 1 or len(body) > 1 + OFFLINE_MAX * _GROUP.size:
         raise PeerFault("a list of offline groups does not fill its frame")
     return bool(body[0]), [group for (group,) in _GROUP.iter_unpack(memoryview(body)[1:])]

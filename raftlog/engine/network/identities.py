@@ -1,29 +1,32 @@
-"""Keeps out a process that is not what its identity says: a stale or a duplicate node.
+"""Refuses peers that run on an outdated copy of a data directory (*stale*), or that use the node id
+of another running process (*duplicate*).
 
 A directory id stands for all that its directory has voted for and acknowledged. A copy of the
-directory has the same id, and lacks what came later. The group commits of the write-ahead log show
-that, because their numbers only rise, also across crashes:
+directory, such as a restored disk snapshot, has the same id, and lacks what came later. The numbers
+of the write-ahead log's group commits show that, because they only rise, also across crashes:
 
 - A node sends the number of its last durable group commit ahead of its acknowledgements and votes
   (`PeerLinks.flush`). Every peer remembers it, whichever groups it leads then or later.
-- A hello has the group commit at which its process found the directory. If a peer has heard a later
-  one from another process, the directory is stale. The peer refuses it before any frame, and the
-  copy marks itself and ends.
+- A hello (the handshake message) has the number at which its process found the directory. If a peer
+  has heard a higher one from another process, the directory is stale. The peer refuses the
+  connection, and the stale process marks its directory as unusable and exits.
 
-A node saves these numbers every second, and when it stops (`raftlog.disk.peer_rounds`).
+A node saves its peers' numbers every second, and when it stops (`raftlog.disk.peer_rounds`).
 
-That check has two gaps, which `timelines` close once the application allows their format:
+That check has two gaps. They are closed by `timelines` (lists of the processes that have run on
+each directory), once the application allows that format:
 
-- A copy that has run on and was restarted has passed the group commit that the peer remembers.
+- A copy that has run on and was restarted has passed the number that the peer remembers.
 - Several copies can form a majority before they meet a node that knows better. They have then
   acknowledged new writes, and must not be given up. The cluster has *forked*: its two sides refuse
-  each other, also those nodes whose own directories are intact, and nobody marks itself.
+  each other, also those nodes whose own directories are intact, and no directory is marked.
 
 Of two processes with one node id, the connected one stays while it answers. Both are told. If each
 has reached other peers, the one that has started first stays (`known_timelines`).
 
-Copies of several nodes that have run together take the originals for stale. So a node checks
-its accuser first, and does not believe a process that it refuses. Then neither side marks itself.
+Copies of several nodes that have run together take the originals for stale. So a node that is
+called stale checks its accuser first, and does not believe a process that it refuses. Then neither
+side marks its directory.
 
 Only authenticated hellos may be checked here, because one can end the process.
 """
@@ -54,30 +57,31 @@ log = get_logger()
 DUPLICATE_SHOWN_US: Final = 60_000_000
 """A duplicate process of a node is reported for this long after its last attempt to connect."""
 LAST_HELLO_US: Final = 100_000
-"""A node that finds its directory stale stops its engine at once, but exits this much later,
-because the peer still needs its hello."""
+"""A node that learns in a handshake that its data directory is an outdated copy stops its engine at
+once, but exits only after this delay, so that its own handshake message still reaches the peer."""
 SAVE_US: Final = 1_000_000
 _ADDRESS_BYTES_MAX: Final = 300
 ALONE_US: Final = 2_000_000
-"""A process that the other side of a fork has left behind exits after this time, unless it has
-reached some peer."""
+"""A process that finds that copies of other nodes have formed a cluster without it exits after this
+time, unless it has reached some peer by then."""
 BAD_MESSAGES_US: Final = 10_000_000
 """At most one invalid Raft message is logged in this time."""
 _FIELD_BYTES: Final = 32
-"""A hello needs at most this much for the name and the length of one more field."""
+"""The name and the length of one more field take at most this many bytes in the handshake
+message."""
 
 
 class Identities:
-    """Remembers the last process of each peer, and checks every handshake for stale directories and
-    duplicate nodes."""
+    """Checks every peer handshake for an outdated copy of a data directory, and for a second
+    process with the same node id. For that it remembers the last process of each peer."""
 
     def __init__(self, me: Hello, is_connected: Callable[[int], bool]) -> None:
         self._me = me
         self._is_connected = is_connected
         self._accepted: dict[int, Hello] = {}
         self._saved: dict[int, PeerRound] = {}
-        """This holds each peer's last group commit as this process, or an earlier one, has saved it
-        to disk."""
+        """This maps each peer's node id to the number of the last group commit that the peer has
+        reported, as last saved to this node's disk (possibly before a restart)."""
         self._remembers = False
         self._engine: Engine | None = None
         self._first_round: int | None = None
@@ -86,22 +90,25 @@ class Identities:
         self._bad_message_us: int | None = None
         self._stale_nodes: set[int] = set()
         self._forked: dict[int, tuple[int, int]] = {}
-        """For each node on the other side of a fork, this has its incarnation and the time of its
-        last attempt to connect."""
+        """This maps each node that was refused because the cluster has split into two diverged
+        histories to the id of its process (incarnation), and the time of its last attempt to
+        connect."""
         self._duplicates: dict[int, tuple[int, int]] = {}
         """For each node with a duplicate process, this has that process's incarnation and the time
         of its last attempt to connect."""
         self._accusers: dict[int, tuple[int, int]] = {}
-        """For each refused process that has called this directory stale, this has its incarnation
-        and the time of its last attempt to connect."""
+        """This tracks the refused processes that claim that this node's data directory is an
+        outdated copy. It maps the node id to the id of the process (incarnation), and the time of
+        its last attempt to connect."""
 
     def attach(
         self, engine: Engine, fs: FileSystem, *, cure: str, end: Callable[[str], None]
     ) -> None:
-        """Attach the engine whose directory is checked. Call this before the first connection.
+        """Attach the engine whose data directory is checked. Call this before the first connection.
 
-        If the directory turns out to be stale, `end` is called with the reason, which closes with
-        the advice `cure`.
+        If a peer shows that the directory is an outdated copy, `end` is called with an error
+        message, to exit the process. `cure`, the advice for the operator, is appended to that
+        message.
         """
         self._engine, self._fs, self._cure, self._end = engine, fs, cure, end
         self._first_round = engine.wal.first_round
@@ -109,17 +116,22 @@ class Identities:
         engine.on_bad_message = self._log_bad_message
 
     def remember(self) -> None:
-        """Save the peers' latest group commit numbers across restarts. Call this after `attach`.
+        """Load, and from now on save, the number of the last durable group commit that each peer
+        has reported, so that an outdated copy of a peer's disk is recognized after a restart too.
+        Call this after `attach`.
 
-        Nodes that never sync must not call it: after a power loss, each would take the others for
-        stale.
+        Nodes that run without fsync must not call it: after a power loss, each would take the
+        others for outdated copies.
         """
         self._saved, self._remembers = read_rounds(self._fs), True
         self._save_later()
 
     def keep_timelines(self) -> None:
-        """Start recording and exchanging `timelines`, if `remember` was called. Earlier releases
-        cannot read a write-ahead log that has them."""
+        """Start to record, and to exchange with the peers, which processes have run on each data
+        directory (see `timelines`). This does nothing unless `remember` was called.
+
+        Earlier releases cannot read a write-ahead log that has these records.
+        """
         if self._engine is None or not self._remembers or self._timelines is not None:
             return
         recovery = recovery_number(self._me.recovery)
@@ -167,8 +179,9 @@ class Identities:
         self._engine.reactor.call_at(self._engine.reactor.now_us() + SAVE_US, self._save)
 
     def complete(self, hello: Hello, node: int | None) -> Hello:
-        """Return this node's `hello`, completed with its first group commit, its timelines and what
-        it knows about the peer `node`."""
+        """Return this node's handshake message `hello`, with the fields that reveal copied disks
+        filled in: the group commit at which this process started, the processes known to have run
+        on each data directory, and the last known process of the peer `node`."""
         hello = hello._replace(first_round=self._first_round, knows=self._known(node))
         if self._timelines is None:
             return hello._replace(timelines={})
@@ -176,10 +189,12 @@ class Identities:
         return hello._replace(timelines=self._timelines.for_hello(bytes_left, node))
 
     def check(self, mine: Hello, theirs: Hello, address: str) -> None:
-        """Raise PeerFault if either side of a handshake is a stale copy, a duplicate node, or on
-        another side of a fork.
+        """Check both sides of a handshake. Raise PeerFault if either runs on an outdated copy of
+        its data directory or duplicates a running node's id, or if copied disks have split the
+        cluster into diverged histories and the two are in different ones.
 
-        If this node's own directory proves stale, the engine is stopped and the process ends.
+        If this node's own directory is the outdated copy, the engine is stopped and the process
+        ends.
         """
         if self._given_up:
             raise PeerFault(self._given_up)
@@ -227,8 +242,11 @@ class Identities:
             )
 
     def _check_third(self, theirs: Hello, replica: ReplicaId, news: Timeline) -> None:
-        """Refuse a peer whose view of a third node's timeline reveals a fork. Two intact
-        directories are on different sides if one of them has followed a copy of that third node."""
+        """Refuse the peer if it and this node have worked with different copies of a third node,
+        `replica`, and so have diverged although their own disks are intact.
+
+        `news` lists the processes that the peer knows to have run on that node's data directory.
+        """
         known = () if self._timelines is None else self._timelines.all.get(replica, ())
         if copies := [run for run in timelines.revealed(known, news) if run.has_voted]:
             self._refuse_fork(
@@ -236,11 +254,11 @@ class Identities:
             )
 
     def _refuse_fork(self, theirs: Hello, copied: int, *, is_left_behind: bool) -> NoReturn:
-        """Refuse a peer on the other side of a fork, and schedule this process's exit if its side
-        was left behind.
+        """Raise PeerFault for a peer whose history has diverged from this node's, because two
+        copies of the data directory of node `copied` have both voted.
 
-        `copied` is the node that has run on a copy. `is_left_behind` means that it did so on the
-        side of `theirs`.
+        `is_left_behind` means that the peer's side of the cluster has the copy, and this side the
+        original. This process then exits after `ALONE_US`, unless it has reached another peer.
         """
         assert self._engine is not None
         reactor, node = self._engine.reactor, theirs.replica.node
@@ -262,8 +280,9 @@ class Identities:
         raise PeerFault(reason)
 
     def _end_if_alone(self, reason: str) -> None:
-        """End this process if it has reached no peer. The directory is not marked as stale, since
-        the other side of the fork may be the wrong one."""
+        """End this process if it has reached no peer since it met a part of the cluster with a
+        diverged history. Its data directory is not marked as outdated, because the operator may
+        decide that the other part is the wrong one."""
         assert self._engine is not None
         if self._is_alone() and not self._given_up:
             self._given_up = reason
@@ -271,8 +290,8 @@ class Identities:
             self._end(reason)
 
     def accepted(self, theirs: Hello) -> None:
-        """Record that a connection to the peer of `theirs` is established. Call this before any of
-        its frames is handled."""
+        """Record that the connection to the peer that sent the handshake message `theirs` is
+        established. Call this before any frame from that peer is handled."""
         node = theirs.replica.node
         before, self._accepted[node] = self._accepted.get(node), theirs
         self._stale_nodes.discard(node)
@@ -324,8 +343,9 @@ class Identities:
         )
 
     def _unless_clone(self, node: int, process: PeerProcess) -> PeerProcess:
-        """Return `process` with its group commit number reset to 0 if it ran on a copy. What it
-        wrote there proves nothing against the original."""
+        """Return the record of a peer's `process`, with its last group commit number reset to 0 if
+        the process ran on a copy of the data directory. Otherwise the copy's higher number would
+        make the original directory look outdated."""
         known = {} if self._timelines is None else self._timelines.all
         copies = timelines.on_copies(known.get(ReplicaId(node, process.directory), ()))
         is_clone = any(run.incarnation == process.incarnation for run in copies)
@@ -348,11 +368,12 @@ class Identities:
     def _meet_duplicate(
         self, mine: Hello, theirs: Hello, text: str, against: PeerRefusal | None
     ) -> NoReturn:
-        """Refuse a peer that is already connected to another process of this node, and decide
-        whether this process must end.
+        """Raise PeerFault for a peer that is already connected to another process with this node's
+        id, and decide whether this process must exit.
 
-        If this process started first, it gives way only when it has reached nobody. It might
-        otherwise go on to find a majority of its own, with a peer that has met neither process.
+        If this process started later, it exits when its data directory is an outdated copy. If it
+        started first, it exits only when it has reached no peer at all: it might otherwise go on to
+        form a majority of its own, with a peer that has met neither process.
         """
         assert self._engine is not None
         reason = (

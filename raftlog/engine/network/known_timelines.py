@@ -1,10 +1,13 @@
-"""Keeps a node's view of all `timelines`: it follows the peers, stores the view, and passes it on.
+"""Stores what this node knows of every node's timeline (the list of processes that have run on a
+data directory), keeps it up to date, and sends it to the peers.
 
-The view has to be in every snapshot of the disk that has its consequences. So it is stored as
-control records of the write-ahead log, one for each node, which are refreshed before each group
-commit of an election. Under load only the peers' latest group commits change. These have one small
-control record of their own, which is refreshed before each change of the metadata, and otherwise
-once in a heartbeat interval. Only a start writes a group commit just for control records.
+A disk snapshot that contains a vote or an entry must also contain what the node knew of the
+timelines when it wrote that. So they are stored in the write-ahead log itself, as one control
+record (a key and a value) per node, and refreshed before each group commit of an election.
+
+Under load only the numbers of the peers' latest group commits change. These have one small control
+record of their own, which is refreshed before each change of the metadata, and otherwise once in a
+heartbeat interval. Only at startup is a group commit written just for control records.
 """
 
 from __future__ import annotations
@@ -21,20 +24,21 @@ from raftlog.types import ReplicaId
 from raftlog.wal.wal import Wal
 
 SEND_US: Final = 10_000_000
-"""Changes of the timelines are sent to the peers at this interval. Elections and new connections
-send them at once."""
+"""At this interval a node sends its peers what it has newly learned about the processes that have
+run on each data directory. Elections and new connections send that at once."""
 _NO_RECORD: Final = b""
 _HEARD_KEY: Final = 1 << 32
-"""The peers' latest group commits are stored in the control record with this key. The other keys
-are node ids."""
+"""The write-ahead log stores the number of each peer's latest group commit in the control record (a
+key and a value) with this key. It is above all node ids, which are the other keys."""
 _HEARD: Final = Struct(">iqQ")
-"""Each row holds a node id, the incarnation of its process, and the last group commit that it has
-reported."""
+"""This is the stored format of one peer's progress: its node id, the id of its process
+(incarnation), and the number of the last group commit that it has reported as durable."""
 
 
 def forget_timelines(wal: Wal, me: ReplicaId) -> None:
-    """Delete the stored timelines of all other nodes, so that their directories are accepted as
-    they are. This takes effect with the next group commit."""
+    """Delete this node's records of the processes that have run on other nodes' data directories,
+    so that those directories are no longer refused as outdated copies. This takes effect with the
+    next group commit."""
     for node in list(wal.control_records):
         if node != me.node:
             wal.set_control_record(node, _NO_RECORD)
@@ -51,8 +55,12 @@ class KnownTimelines:
         recovery: int,
         on_stale_directory: Callable[[int], None],
     ) -> None:
-        """`on_stale_directory(node)` is called if a connected node shows that this process has
-        started on a copy."""
+        """Load the stored lists of the processes that have run on each data directory, and add this
+        process to its own directory's list.
+
+        `on_stale_directory(node)` is called if the connected peer `node` proves that this process
+        has started on an outdated copy of its directory.
+        """
         self._engine, self._me, self._on_stale_directory = engine, engine.me, on_stale_directory
         self.all: dict[ReplicaId, Timeline] = {}
         self._load(engine.wal.control_records)
@@ -60,12 +68,12 @@ class KnownTimelines:
         run = TimelineRun(max(0, engine.reactor.wall_ms()), incarnation, recovery, first, first)
         self.all[self._me] = timelines.continued(self.all.get(self._me, ()), run)
         self._peers: dict[int, tuple[ReplicaId, int]] = {}
-        """This maps the node id of each peer that supports timelines to its directory and
-        incarnation."""
+        """This maps each peer's node id to its replica id and the id of its process (incarnation).
+        Peers whose release does not know the TIMELINES frame are left out."""
         self._unsent: dict[ReplicaId, Timeline] = {}
         self._has_event = False
-        """This is true if the unsent changes include a process's start or first vote, which must be
-        passed on at once."""
+        """This is true if this node has learned that some process has started or cast its first
+        vote, and has not told its peers yet. Such news is forwarded at once."""
         self._sent_us = engine.reactor.now_us()
         self._run = self.all[self._me][-1]
         self._store(self._me)
@@ -95,14 +103,15 @@ class KnownTimelines:
 
     @property
     def own(self) -> Timeline:
-        """Return the timeline of this node's own data directory."""
+        """Return the list of processes that have run on this node's own data directory."""
         return self.all[self._me]
 
     def for_hello(self, size_max: int, first: int | None) -> dict[ReplicaId, Timeline]:
-        """Return the timelines for a hello, within `size_max` bytes: this node's whole timeline,
-        and the latest run of as many others as fit.
+        """Return the timelines (lists of the processes that have run on a data directory) to put
+        into a handshake message, within `size_max` bytes.
 
-        The node `first`, which receives the hello, is the first of those others.
+        They are this node's whole list, and the latest process of as many other nodes as fit,
+        beginning with the node `first`, which receives the message.
         """
         self.refresh()
         chosen = {self._me: self.own}
@@ -117,7 +126,8 @@ class KnownTimelines:
         return chosen
 
     def accepted(self, replica: ReplicaId, incarnation: int, timeline: Timeline | None) -> None:
-        """Merge the timeline of a peer that has just connected, and send it this node's view.
+        """Record the `timeline` of a peer that has just connected (the processes that have run on
+        its data directory), and send the peer all timelines that this node knows.
 
         `timeline` is empty while the peer keeps none, and None if its release does not know the
         frame TIMELINES.
@@ -130,8 +140,9 @@ class KnownTimelines:
             self._send_all(replica.node)
 
     def _before_group_commit(self, is_election: bool) -> None:
-        """Update the control records before a group commit. In an election, also send the changes
-        to the peers at once, ahead of this node's vote and of its requests for votes."""
+        """Add what this node knows of its peers' progress to the group commit that the write-ahead
+        log is about to write. In an election, also send the peers any news about processes and
+        their votes, ahead of this node's vote and of its requests for votes."""
         if is_election:
             self.refresh()
             self.send()
@@ -143,8 +154,8 @@ class KnownTimelines:
             self._engine.wal.set_control_record(_HEARD_KEY, b"".join(rows))
 
     def refresh(self) -> None:
-        """Update the timelines with the group commits that this node and its peers have made
-        durable since the last call."""
+        """Record the latest durable group commit of this process and of each peer's process, and
+        whether this process has voted."""
         engine = self._engine
         for node, (replica, _) in self._peers.items():
             heard, run = engine.links.heard_rounds.get(node, 0), self._run_of(node)
@@ -154,8 +165,8 @@ class KnownTimelines:
         self._learn(self._me, (own,))
 
     def send(self) -> None:
-        """Tell the peers what has changed, so that they also know the nodes that they have no
-        connection to."""
+        """Send all peers what this node has newly learned about the processes on any data
+        directory, so that they also learn about nodes that they have no connection to."""
         if self._unsent:
             body, self._unsent, self._has_event = timelines.encode(self._unsent), {}, False
             for node in self._peers:
@@ -170,8 +181,12 @@ class KnownTimelines:
         return next((run for run in runs if run.incarnation == incarnation), None)
 
     def tick(self) -> None:
-        """Send the peers any changes if that is due. Also record when all groups may vote again, so
-        that the next process need not catch up."""
+        """Do the periodic work: every `SEND_US`, send the peers any news about the processes on
+        each data directory.
+
+        If this node had stopped voting because a copy of it ran at the same time, and all its
+        groups have caught up now, also store that, so that it may vote at once after a restart.
+        """
         if (now_us := self._engine.reactor.now_us()) - self._sent_us >= SEND_US:
             self._sent_us = now_us
             self.refresh()
@@ -180,8 +195,9 @@ class KnownTimelines:
             self._set_catching_up(False)
 
     def _receive(self, sender: ReplicaId, body: bytes) -> None:
-        """Merge the timelines that a peer has sent. Connected nodes share one history, so their
-        views can always be merged."""
+        """Handle a TIMELINES frame: merge the peer's lists of the processes that have run on each
+        data directory into this node's. The handshake has already refused peers with a diverged
+        history, so the lists can always be merged."""
         was_unknown = self._run_of(sender.node) is None
         for replica, news in timelines.decode(body).items():
             if replica == self._me:
@@ -194,11 +210,12 @@ class KnownTimelines:
             self._send_all(sender.node)  # It has only now begun to keep timelines.
 
     def _learn_of_itself(self, sender: int, news: Timeline) -> None:
-        """Act on a peer's view of this node's own timeline.
+        """Handle `news`, the processes that a peer knows to have run on this node's own data
+        directory or on copies of it.
 
-        Of two processes on copies of this directory, the one that started first stays. The other
-        may have voted and acknowledged in its name, so the one that stays must catch up before it
-        votes.
+        Of two processes on copies of this directory, the one that started first stays, and the
+        other exits. The other may have voted and acknowledged entries under the same replica id, so
+        the one that stays must catch up with its leaders before it votes.
         """
         self.refresh()
         own = {run.key for run in self.own}
@@ -237,8 +254,12 @@ class KnownTimelines:
             self._store(replica)
 
     def _make_space(self, replica: ReplicaId, news: Timeline) -> bool:
-        """Make room for the timeline of `replica` by forgetting its node's former directory. Return
-        False if `replica` is itself the former one, or cannot be stored."""
+        """Prepare to track the data directory of `replica`, by forgetting any other directory of
+        the same node: only one per node is kept.
+
+        Return False if `replica` is not to be tracked, for example because its node has a newer
+        directory or the table is full.
+        """
         if not news or replica.node == self._me.node or replica.node < 0:
             return False
         for other in [each for each in self.all if each.node == replica.node]:

@@ -29,21 +29,25 @@ from raftlog.thresholds import threshold
 from raftlog.types import Buffer, ReplicaId, Role
 
 STOPPED_FACTOR = 10
-"""A silent peer is disconnected this many times later if its machine still acknowledges data: a new
-connection would only add work for a process that is late."""
+"""The timeout after which a silent peer is disconnected is multiplied by this factor if the peer's
+kernel still acknowledges TCP data. Its process is then only slow or stopped, and a new connection
+would add to its work."""
 MANY_GROUPS = threshold(256, tiny=(1, 4))
-"""From this number of groups on, the engine avoids waking them all at once.
+"""With this many Raft groups or more, the engine avoids restarting the timers of all idle groups at
+once.
 
-Leaders are told which followers have no connection, and hibernate without them; otherwise each
-would keep a timer for heartbeats that are dropped. Nor are all groups woken when two peers' lists
-of covered groups differ, or when a peer is late.
+Leaders are told which followers have no connection, and stay idle without them; otherwise each
+would keep a timer for heartbeats that are dropped. Nor do all groups go back to their own
+heartbeats when a peer is late, or when two nodes disagree on the groups that their shared heartbeat
+stands in for.
 """
 PATIENCE_US_EACH = 100
-"""With many groups, a peer whose machine still acknowledges data may be silent this much longer for
-each group.
+"""On a node with many Raft groups, a silent peer's heartbeat timeout is extended by this much per
+group, as long as the peer's kernel still acknowledges TCP data.
 
-That is about what waking a group costs. Without it, the work after one long pass would make the
-next ones longer still, and the elections would never end.
+That is about the time it takes to restart one idle group's timers. Without the extension, one long
+stall of the event loop would wake all groups, which would stall it for longer still, and the
+elections would never end.
 """
 
 
@@ -60,8 +64,9 @@ class Traffic:
 
 
 class PeerLinks:
-    """Queues the frames for each peer until the end of the pass, sends the shared heartbeats, and
-    starts elections when a peer is lost."""
+    """Manages this node's links to its peers. It batches the outgoing frames of each iteration of
+    the event loop, sends each peer one heartbeat for all Raft groups, and starts elections when a
+    peer is lost."""
 
     def __init__(
         self,
@@ -74,7 +79,8 @@ class PeerLinks:
         touch: Callable[[Group], None],
         request_flush: Callable[[], None],
     ) -> None:
-        """`touch(group)` includes a group whose deadline changed in the next flush."""
+        """`touch(group)` is called when a group's Raft deadline may have changed, so that the
+        engine processes the group at the end of this iteration of the event loop."""
         self._me = me
         self._reactor = reactor
         self._transport = transport
@@ -101,8 +107,9 @@ class PeerLinks:
         """These nodes have sent some frame since this node's last heartbeat."""
         self.tells_commits = False
         self.committed: dict[int, None] = {}
-        """The commit index of these groups has risen since the last heartbeat. They are collected
-        only with `tells_commits`."""
+        """These are the ids of the groups whose commit index has risen since the last heartbeat to
+        the peers. They are collected only if `tells_commits` is set, which makes that heartbeat
+        carry commit indexes."""
         self.durable_round = 0
         """This is the last durable group commit of the write-ahead log. No ack or vote from this
         node relies on a later one."""
@@ -113,15 +120,18 @@ class PeerLinks:
         self.on_duplicate: Callable[[ReplicaId, bytes], None] = lambda sender, address: None
         self.on_timelines: Callable[[ReplicaId, bytes], None] = lambda sender, body: None
         self.on_voters_back: Callable[[], None] = lambda: None
-        """This is called when a connected peer responds again, or may have fewer offline groups."""
+        """This callback runs when more voters may have become reachable: a silent peer responds
+        again, or reports fewer offline groups. Groups that could not win an election then campaign
+        again."""
         self._beat_us = reactor.now_us() + timing.heartbeat_us
         reactor.call_at(self._beat_us, self._beat)
 
     # --- connections
 
     def connected(self, replica: ReplicaId) -> None:
-        """Start using a new connection to `replica`: send it the offline groups, and offer to cover
-        the groups led here with the shared heartbeat."""
+        """Start using a new connection to `replica`. Send it the list of this node's offline
+        groups, and queue the groups that this node leads for inclusion in the one heartbeat that
+        the two nodes share."""
         peer = self._peers.get(replica.node)
         if peer is None or peer.replica != replica:
             peer = self._peers[replica.node] = Peer(replica)
@@ -178,10 +188,12 @@ class PeerLinks:
     def send_frame(
         self, node: int, kind: int, body: list[Buffer], *, wait: bool = False, bulk: bool = False
     ) -> None:
-        """Queue a frame that is not a Raft message, to be sent to `node` at the end of the pass.
+        """Queue a frame that is not a Raft message, to be sent to `node` at the end of this
+        iteration of the event loop.
 
-        With `wait`, it stays until a pass has another control frame for that node, which saves a
-        send, and saves the peer a pass. With `bulk`, it takes the connection of the appends.
+        With `wait`, it is held until another frame goes out on that node's control connection,
+        which saves a send here and a wakeup there. With `bulk`, it takes the connection that
+        carries appends.
         """
         buffers = [frames.header(kind, body), *body]
         if wait:
@@ -205,8 +217,9 @@ class PeerLinks:
             self._queue(replica.node, buffers, bulk=frames.is_bulk(message))
 
     def _only_confirms(self, peer: Peer, group_id: int, reply: HeartbeatReply) -> bool:
-        """Return whether `reply` only confirms a new commit index of a covered group. Its leader
-        does not wait for that, so it can be delayed."""
+        """Return whether `reply` may be delayed, because it only confirms a new commit index. That
+        holds if the group's leader relies on the heartbeat shared between the two nodes, and no
+        read waits for the reply."""
         is_covered = group_id in peer.follows.terms
         return is_covered and not reply.context and reply.commit > self._groups[group_id].commit
 
@@ -284,8 +297,8 @@ class PeerLinks:
         self._reactor.call_at(self._beat_us, self._beat)
 
     def _patience_us(self, peer: Peer, now: int) -> int:
-        """Return how long the peer may be silent before the groups that its heartbeats cover are
-        woken."""
+        """Return how long `peer` may be silent before the Raft groups that rely on the heartbeat
+        shared with it go back to their own heartbeats and election timers."""
         timeout_us, groups = self._timing.election_max_us, len(self._groups)
         is_late = groups >= MANY_GROUPS and now - min(peer.acked_us, peer.heard_us) > timeout_us
         if is_late and self._transport.answers(peer.replica.node):
@@ -369,8 +382,9 @@ class PeerLinks:
         return False
 
     def leadership(self, group: Group, state: SoftState) -> None:
-        """Update which shared heartbeats cover a group, after its role, term or leader has
-        changed."""
+        """Handle a change of a group's role, term or leader. Remove the group from the per-peer
+        heartbeats that stood in for its former leader's, and if this node now leads it, queue it
+        for those to its members."""
         self.elections += state.role is Role.CANDIDATE
         self.leaderships += state.role is Role.LEADER and state.confirmed
         if state.role is not Role.LEADER:
@@ -391,8 +405,9 @@ class PeerLinks:
                     self._touch(group)
 
     def membership(self, group: Group) -> None:
-        """Update the shared heartbeats after a group's membership has changed: cover new members,
-        and stop covering removed ones."""
+        """Handle a change of the members of a group that this node leads: queue the group for the
+        shared heartbeat to each new member's node, and remove it from the one to each removed
+        member's node."""
         self._reach.version += 1
         if group.node.role is not Role.LEADER:
             return
@@ -405,8 +420,8 @@ class PeerLinks:
                 peer.candidates[group.id] = group
 
     def _consider(self, peer: Peer, group: Group) -> None:
-        """Make `group` a candidate for the shared heartbeat to `peer`, if the peer is a connected
-        member of it."""
+        """Queue `group` for inclusion in the one heartbeat that this node sends `peer` for all its
+        groups, if the peer is connected and a member of the group."""
         if peer.up and peer.replica in members_of(group.node.configuration):
             peer.candidates[group.id] = group
 

@@ -19,11 +19,12 @@ UNANSWERED_MAX = 64
 """The send times of at most this many unanswered heartbeats are kept. Older ones are no longer
 useful."""
 SETTLING = 6
-"""After a silence, the replies to this many heartbeats do not yet prove that the peer follows the
-leaders here.
+"""After a peer has been silent, this many heartbeats must pass before its replies prove again that
+it still follows the leaders on this node.
 
-The first reply, or the second if the list is long, names the groups that have other leaders now.
-These groups then send their own heartbeats within two intervals, and learn of the new leaders.
+It may have elected other leaders meanwhile. Its first reply, or the second if the list is long,
+names those groups. They then send Raft heartbeats of their own within two intervals, and learn of
+the new leaders.
 """
 
 
@@ -62,14 +63,15 @@ class Peer:
         """The peer last reconnected at this time. It is None if the peer never did."""
         self.sequence = 0
         self.fresh_from = 1
-        """This is the first heartbeat since the lists of covered groups were reset. Replies to
-        older ones do not change the lists."""
+        """This is the sequence number of the first heartbeat since the list of groups that the
+        heartbeats stand in for was cleared. Replies to older heartbeats do not change that list."""
         self.outdated_until = 0
-        """Up to this heartbeat, a mismatch of the digests is expected: the digest may include
-        groups that the peer had already refused, or was known to be wrong."""
+        """In replies to heartbeats up to this sequence number, a report that the two nodes list
+        different groups is ignored. Those heartbeats may still list groups that the peer had
+        already refused, or were sent before the list was repaired."""
         self.resent = 0
-        """This is the last heartbeat that carried the whole list of covered groups, or the next one
-        if that is to carry it."""
+        """This is the sequence number of the heartbeat that last carried, or is about to carry, the
+        whole list of groups that the heartbeats stand in for, instead of only its changes."""
         self.acked_us = 0
         self.heard_us = 0
         self.unheard = 0
@@ -82,16 +84,19 @@ class Peer:
         """The last answered heartbeat was sent at this time, so the peer has heard this node since.
         It is 0 while the peer is disconnected."""
         self.settled_from = 0
-        """From this heartbeat on, a reply proves that the peer follows no other leaders in the
-        groups led here."""
+        """A reply to the heartbeat with this sequence number, or to a later one, proves that the
+        peer follows no other leader in any group that this node leads."""
         self.leads = CoveredSet()
-        """These groups are led here, and covered by this node's heartbeat to the peer."""
+        """This node leads these groups, and its one heartbeat to the peer replaces their own Raft
+        heartbeats."""
         self.follows = CoveredSet()
-        """These groups are led by the peer, and covered by its heartbeat to this node."""
+        """The peer leads these groups, and its one heartbeat to this node replaces their own Raft
+        heartbeats."""
         self.commits = CommitNotices(replica, self.leads)
         self.candidates: dict[int, Group] = {}
-        """These groups are led here and have the peer as a member, but the heartbeat does not cover
-        them yet."""
+        """This node leads these groups, and the peer is a member. They still send it Raft
+        heartbeats of their own, and wait to be included in the one heartbeat that the two nodes
+        share."""
         self.removed: list[int] = []
         self.refused: list[int] = []
         self.offline: set[int] = set()
@@ -99,8 +104,8 @@ class Peer:
         disconnected."""
 
     def connected(self, now_us: int) -> None:
-        """Mark the peer as connected and just heard. A new connection starts with no covered
-        groups."""
+        """Mark the peer as connected, and as heard from at `now_us`. On a new connection, the
+        heartbeat between the two nodes does not stand in for any Raft group yet."""
         if self.sequence:
             self.back_us = now_us
         self.up = True
@@ -108,8 +113,8 @@ class Peer:
         self.acked_us = self.heard_us = now_us
 
     def excuse(self, now: int, late_us: int, *, spoke: bool) -> None:
-        """Extend the peer's timeouts by `late_us`, because this node's loop was late and did not
-        read.
+        """Extend the peer's timeouts by `late_us`, the time for which this node's own event loop
+        was stalled and could not read the peer's frames.
 
         Call this before `check`. `spoke` means that a frame has arrived since the last heartbeat,
         so the peer's process is alive.
@@ -124,16 +129,17 @@ class Peer:
         return self.answered_us if self.answered_last >= self.settled_from else 0
 
     def doubt(self, now: int, alone_after_us: int) -> None:
-        """Assume that the peer may follow other leaders if it has not replied for `alone_after_us`.
-        Call this before `next_heartbeat`."""
+        """If the peer has not replied for `alone_after_us`, and so may have elected other leaders,
+        stop taking its next few replies as proof that it follows this node's. Call this before
+        `next_heartbeat`."""
         if now - self.answered_us > alone_after_us:
             self.settled_from = self.sequence + SETTLING
 
     # --- groups we lead
 
     def next_heartbeat(self, groups: dict[int, Group], now_us: int) -> PeerHeartbeat:
-        """Build the next heartbeat to the peer, and cover as many further groups with it as
-        possible."""
+        """Build the next heartbeat to the peer, which stands in for those of many Raft groups. As
+        many waiting groups as possible are added to it, and stop sending their own."""
         if len(self.removed) > REMOVALS_MAX:
             for woken in self.uncover_led(groups):
                 woken.mark_dirty()
@@ -165,11 +171,12 @@ class Peer:
         return PeerHeartbeat(self.sequence, fresh, count, digest, added, removed, commits)
 
     def keeps_list(self, sequence: int, agrees: bool, refused: list[int]) -> bool:
-        """Return whether the groups led here can stay covered after the peer's reply to heartbeat
-        `sequence`.
+        """Handle the peer's reply to heartbeat `sequence` on a node with many groups, and return
+        whether that shared heartbeat can go on standing in for the groups that this node leads.
 
-        If the peer's list differs, the next heartbeat carries the whole list, and the peer refuses
-        the groups that it does not follow.
+        If the peer's list of these groups differs, the next heartbeat carries the whole list, and
+        the peer refuses the groups that it does not follow. The result is False only if that list
+        is too long for one heartbeat.
         """
         if self.answered_last < self.settled_from and (not agrees or sequence == self.resent):
             self.settled_from = self.sequence + SETTLING  # they learn of other leaders later
@@ -203,7 +210,8 @@ class Peer:
         return woken
 
     def uncover_led(self, groups: dict[int, Group]) -> list[Group]:
-        """Stop covering all groups led here; they send their own heartbeats again."""
+        """Remove all groups that this node leads from the shared heartbeat to the peer, and return
+        them. They send the peer their own Raft heartbeats again."""
         self.fresh_from = self.sequence + 1
         self.removed.clear()
         self.commits.clear()
@@ -222,8 +230,8 @@ class Peer:
             self.candidates[group.id] = group
 
     def stopped_leading(self, group: Group) -> None:
-        """Stop covering `group` for this peer, because it is no longer led here, or is in another
-        term."""
+        """Remove `group` from the shared heartbeat to this peer, because this node no longer leads
+        it, or leads it in another term."""
         self.candidates.pop(group.id, None)
         if self.leads.discard(group.id):
             self.removed.append(group.id)
@@ -233,7 +241,11 @@ class Peer:
     def heartbeat(
         self, beat: PeerHeartbeat, groups: dict[int, Group], now: int
     ) -> tuple[bool, list[int], list[Group]]:
-        """Handle the peer's heartbeat; returns (agrees, refused groups, groups to reschedule)."""
+        """Handle the peer's heartbeat, which stands in for those of the Raft groups that it leads.
+
+        Return whether both nodes agree on the list of these groups, the ids of the groups that this
+        node wants removed from it, and the groups whose timers or commit index have changed.
+        """
         self.heard_us = now
         woken: list[Group] = []
         if beat.fresh:
@@ -263,8 +275,8 @@ class Peer:
         """Pass a commit index from the peer's heartbeat to `group`, and return False if it is not
         new.
 
-        If the group cannot take the index now, it is uncovered, so that its leader repeats the
-        index.
+        If the group cannot accept the index now, it leaves the heartbeat that the two nodes share,
+        so that its leader repeats the index in a Raft heartbeat of its own.
         """
         node = group.node
         if commit <= node.commit:
@@ -301,9 +313,10 @@ class Peer:
     def check(
         self, now: int, timeout_us: int, groups: dict[int, Group], touched: Callable[[Group], None]
     ) -> bool:
-        """Uncover all groups if the peer has been silent for `timeout_us`.
+        """If the peer has been silent for `timeout_us`, make all groups that rely on the heartbeats
+        shared with it go back to their own heartbeats and election timers.
 
-        Returns True if groups led by the peer need new leaders.
+        Return True if groups that the peer leads need new leaders.
         """
         if self.leads.terms and now - self.acked_us > timeout_us:
             for group in self.uncover_led(groups):
@@ -317,8 +330,8 @@ class Peer:
     def disconnected(
         self, now: int, groups: dict[int, Group], touched: Callable[[Group], None]
     ) -> None:
-        """Mark the peer as disconnected, and wake all groups that were covered in either
-        direction."""
+        """Mark the peer as disconnected. All groups that relied on the heartbeats shared with it,
+        as leaders or as followers, go back to their own timers and are passed to `touched`."""
         self.up = False
         self.answered_us = 0  # the peer's side may elect another leader at once
         for group in [*self.uncover_led(groups), *self.uncover_followed(groups, now)]:

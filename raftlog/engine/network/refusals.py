@@ -1,4 +1,5 @@
-"""Decides from the two hellos of a connection whether a process must be refused.
+"""Decides from the two handshake messages (hellos) of a connection whether a process must be
+refused, because it runs on a copy of a data directory or duplicates a node id.
 
 These are pure functions. `identities` explains the rules, and acts on the results.
 """
@@ -18,15 +19,17 @@ class PeerRefusal(Enum):
     STALE_DIRECTORY = "old_copy"  # the released spelling
     DUPLICATE_NODE = "twin"  # the released spelling
     ACCUSER = "accuser"
-    """The process is itself a duplicate or stale, and claims that this node is stale."""
+    """The process claims that this node's data directory is an outdated copy, but itself runs on
+    such a copy or duplicates a node id, and so is not believed."""
     FORK = "fork"
-    """The process is on the other side of a fork: copies of one directory have both taken part in
-    elections."""
+    """The process is in a part of the cluster whose history has diverged from this node's, because
+    two copies of one data directory have both taken part in elections."""
 
 
 def is_stale(hello: Hello, known: PeerProcess | None) -> bool:
-    """Return whether the sender of `hello` started with fewer group commits than `known`, another
-    process on the same directory, had made durable."""
+    """Return whether the sender of `hello` runs on an outdated copy of its data directory: its
+    write-ahead log had fewer group commits at startup than `known`, another process with the same
+    directory id, had made durable."""
     return (
         known is not None
         and hello.first_round is not None
@@ -37,18 +40,21 @@ def is_stale(hello: Hello, known: PeerProcess | None) -> bool:
 
 
 def judge(hello: Hello, other: Hello) -> PeerRefusal | None:
-    """Return why the sender of `other` must refuse the directory of `hello`: STALE_DIRECTORY, FORK,
-    or None if it need not. Both nodes compute the same result.
+    """Return why the node that sent the handshake message `other` must refuse the node that sent
+    `hello`, or None if it need not. Both nodes compute the same result.
 
-    The first row that applies decides:
+    STALE_DIRECTORY means that the sender of `hello` runs on an outdated copy of its data directory.
+    FORK means that a process on a copy has voted too, so the cluster's histories may have diverged.
+    The evidence is what the two nodes know of the processes on that directory, and the first row
+    that applies decides:
 
-        Evidence                                                     Result
-        ----------------------------------------------------------   ---------------
-        the two timelines reveal a run on a copy, which has voted    FORK
-        they reveal that this directory's own run began on a copy    STALE_DIRECTORY
-        `other` knows of no later group commit, or only a clone's    None
-        it knows of one, and the sender of `hello` has voted         FORK
-        it knows of one, and the sender of `hello` has not voted     STALE_DIRECTORY
+        Evidence                                                       Result
+        ------------------------------------------------------------   ---------------
+        some process has started on a copy, and has voted              FORK
+        a process in the sender's own list has started on a copy       STALE_DIRECTORY
+        `other` knows of no later group commit, except from a copy     None
+        it knows of one, and the sender of `hello` has voted           FORK
+        it knows of one, and the sender of `hello` has not voted       STALE_DIRECTORY
     """
     own, news = views(hello, other)
     copies = timelines.revealed(own, news)
@@ -64,8 +70,8 @@ def judge(hello: Hello, other: Hello) -> PeerRefusal | None:
 
 
 def is_duplicate(hello: Hello, known: PeerProcess | None) -> bool:
-    """Return whether `known` is a different process from the sender of `hello`, and still
-    responds."""
+    """Return whether the sender of `hello` duplicates a node id: `known`, the last process seen
+    with that id, is a different one and still responds."""
     return (
         known is not None
         and known.answers
@@ -74,14 +80,14 @@ def is_duplicate(hello: Hello, known: PeerProcess | None) -> bool:
 
 
 def views(hello: Hello, other: Hello) -> tuple[Timeline, Timeline]:
-    """Return two views of the timeline of the directory that sent `hello`: its own, and that of the
-    sender of `other`."""
+    """Return two lists of the processes that have run on the data directory of the sender of
+    `hello`: the one that it reports itself, and the one that the sender of `other` reports."""
     own = (hello.timelines or {}).get(hello.replica, ())
     return own, (other.timelines or {}).get(hello.replica, ()) if own else ()
 
 
 def is_first(hello: Hello, other: Hello) -> bool:
-    """Return whether the sender of `hello` is the original, and the other node has met a process
-    that started on a copy of its directory."""
+    """Return whether the sender of the handshake message `hello` runs on the original of a copied
+    data directory, and the sender of `other` has met a process that started on the copy."""
     own, news = views(hello, other)
     return bool(timelines.among(timelines.revealed(own, news), news))

@@ -34,21 +34,23 @@ from raftlog.errors import PeerFault
 from raftlog.types import ReplicaId
 
 RUNS_MAX: Final = 20
-"""A timeline keeps this many of a directory's latest runs, because it has to fit into a hello."""
+"""The history of a data directory lists at most this many of the latest processes that have run on
+it, because it has to fit into the handshake message."""
 _RUN: Final = Struct(">QqIQQ??")
 _HEAD: Final = Struct(">i16sB")
 
 
 class TimelineRun(NamedTuple):
-    """A run records one process on a data directory, and the range of group commits that it
-    wrote."""
+    """This records one process that has run on a data directory, from its start to its exit, and
+    the range of write-ahead log group commits that it wrote."""
 
     started_ms: int
-    """The process started at this time. If the clock was set back, this is just after the previous
-    run's start instead."""
+    """The process started at this wall-clock time. If the clock was set back, this is instead just
+    after the start of the previous process on the same data directory."""
     incarnation: int
     recovery: int
-    """This is the number of the directory's forced recovery, or 0 if there was none."""
+    """This is the number of the last forced recovery (`quorate cluster recover`, after a lost
+    majority) that the data directory went through, or 0 if there was none."""
     first_round: int
     """The write-ahead log ended at this group commit when the process started."""
     last_round: int
@@ -56,13 +58,13 @@ class TimelineRun(NamedTuple):
     has_voted: bool = False
     """This is true if the process has voted in a group that has other voters."""
     is_catching_up: bool = False
-    """The process must not vote yet, because a clone has run beside it. Only its own directory
-    stores this flag."""
+    """This is true while the process must not vote, because another process has run on a copy of
+    its data directory at the same time. Only the node itself stores this flag; peers drop it."""
 
     @property
     def key(self) -> tuple[int, int]:
-        """Return a key that identifies this run in every node's view, and orders runs by their
-        start."""
+        """Return a key that is the same for this process in every node's records, and that sorts
+        processes by their start."""
         return self.started_ms, self.incarnation
 
 
@@ -72,8 +74,8 @@ starts."""
 
 
 def merged(timeline: Timeline, news: Iterable[TimelineRun]) -> Timeline:
-    """Return the union of two views of a directory's timeline, with the more advanced state of each
-    run."""
+    """Merge two lists of the processes that have run on one data directory. A process that is in
+    both gets the higher last group commit, and counts as having voted if either list says so."""
     runs = {run.key: run for run in timeline}
     for run in news:
         known = runs.get(run.key, run._replace(is_catching_up=False))
@@ -85,8 +87,8 @@ def merged(timeline: Timeline, news: Iterable[TimelineRun]) -> Timeline:
 
 
 def on_copies(timeline: Timeline) -> list[TimelineRun]:
-    """Return the runs that began on a copy of the directory, as is shown by an earlier run that
-    wrote more than they found."""
+    """Return the processes in `timeline` that started on a copy of the data directory. Such a
+    process found fewer group commits in the write-ahead log than an earlier process had written."""
     written: dict[int, int] = {}
     found = []
     for run in timeline:
@@ -98,30 +100,34 @@ def on_copies(timeline: Timeline) -> list[TimelineRun]:
 
 
 def revealed(timeline: Timeline, news: Iterable[TimelineRun]) -> list[TimelineRun]:
-    """Return the runs that prove to have begun on a copy only when `news` is merged into
-    `timeline`."""
+    """Return the processes that `news` newly exposes as having started on a copy of a data
+    directory. `timeline` and `news` are two nodes' lists of the processes on that directory; those
+    that `timeline` alone exposes are left out."""
     known = {run.key for run in on_copies(timeline)}
     return [run for run in on_copies(merged(timeline, news)) if run.key not in known]
 
 
 def among(runs: Iterable[TimelineRun], timeline: Timeline) -> list[TimelineRun]:
-    """Return those of `runs` that also occur in `timeline`, in any state."""
+    """Return those of the process records `runs` whose process is also listed in `timeline`, even
+    if its progress differs there."""
     keys = {run.key for run in timeline}
     return [run for run in runs if run.key in keys]
 
 
 def latest(timeline: Timeline) -> Timeline:
-    """Return a timeline with only the latest run that did not begin on a copy. A hello carries this
-    for each other node, to save space."""
+    """Reduce a list of the processes on a data directory to the latest one that did not start on a
+    copy. The handshake message carries only this for each other node, to save space."""
     copies = on_copies(timeline)
     return tuple([run for run in timeline if run not in copies][-1:])
 
 
 def continued(timeline: Timeline, run: TimelineRun) -> Timeline:
-    """Return a directory's own timeline, extended by the `run` that begins now.
+    """Return the list of processes that have run on this node's data directory, with `run`, the
+    process that is starting now, appended.
 
-    The previous run has ended where this one begins. The new run is sorted last whatever the clock
-    says, or an ordinary restart would look like a copy.
+    The previous process is recorded as having ended at the group commit where this one begins. The
+    new one is sorted last whatever the clock says, or an ordinary restart would look like a start
+    on a copy.
     """
     if not (previous := latest(timeline)):
         return (run,)
@@ -136,21 +142,22 @@ def continued(timeline: Timeline, run: TimelineRun) -> Timeline:
 
 
 def shortened(timeline: Timeline) -> Timeline:
-    """Return the latest `RUNS_MAX` runs. A run that began on a copy is dropped together with the
-    earlier run that proves this."""
+    """Trim a list of the processes on a data directory to the latest `RUNS_MAX`. Processes at the
+    front that started on a copy are dropped too, because the earlier record that proved this is
+    gone."""
     if len(timeline) <= RUNS_MAX:
         return timeline
     return tuple(dropwhile(on_copies(timeline).__contains__, timeline[-RUNS_MAX:]))
 
 
 def encoded_bytes(timeline: Timeline) -> int:
-    """Return how many bytes `encode` needs for one timeline."""
+    """Return how many bytes `encode` needs for one data directory's list of processes."""
     return _HEAD.size + len(timeline) * _RUN.size
 
 
 def encode(timelines: Mapping[ReplicaId, Timeline]) -> bytes:
-    """Encode timelines for a hello, a TIMELINES frame or a control record of the write-ahead
-    log."""
+    """Serialize, for each replica, the list of processes that have run on its data directory. The
+    format is used in handshakes, in TIMELINES frames and in the write-ahead log."""
     parts = []
     for replica, timeline in timelines.items():
         parts.append(_HEAD.pack(*replica, len(timeline)))
@@ -159,7 +166,8 @@ def encode(timelines: Mapping[ReplicaId, Timeline]) -> bytes:
 
 
 def decode(data: bytes) -> dict[ReplicaId, Timeline]:
-    """Decode the timelines that `encode` has written. Raises PeerFault for malformed data."""
+    """Decode the output of `encode`: for each replica, the list of processes that have run on its
+    data directory. Raises PeerFault for malformed data."""
     timelines: dict[ReplicaId, Timeline] = {}
     position = 0
     try:

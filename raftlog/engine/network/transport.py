@@ -16,7 +16,8 @@ class Transport(Protocol):
     """
 
     def send(self, node: int, buffers: list[Buffer], *, bulk: bool) -> None:
-        """Queue one or more whole frames; they are sent at the end of the pass."""
+        """Queue one or more whole frames for `node`. They are sent at the end of this iteration of
+        the event loop."""
 
     def disconnect(self, node: int) -> None:
         """Close the connection to a silent node; `peer_disconnected` follows.

@@ -41,8 +41,9 @@ class HeldAppends:
     def takes(
         self, group: Group, sender: ReplicaId, message: Message, size: int, limit_bytes: int
     ) -> bool:
-        """Return False if the message may be delivered now. Otherwise queue it, or drop it if the
-        queue has reached `limit_bytes`, and return True."""
+        """Offer a leader's message to the queue of those that wait for this node's slow disk.
+        Return False if it need not wait, and the caller should deliver it. Otherwise queue it, or
+        drop it if the queue has reached `limit_bytes`, and return True."""
         if group.id == METADATA_GROUP or not self._must_wait(group, sender, message):
             return False
         if self.size_bytes < limit_bytes:
@@ -52,10 +53,12 @@ class HeldAppends:
         return True
 
     def _must_wait(self, group: Group, sender: ReplicaId, message: Message) -> bool:
-        """Return whether a message has data, or must not overtake queued appends.
+        """Return whether a leader's message has to wait for this node's slow disk: it has data, or
+        is an append that must not overtake queued ones.
 
-        An empty append checks for lost ones. Its rejection, like that of an append that overtakes
-        another, would only make the leader send the data again.
+        An empty append also waits, because the leader sends it to check for lost appends. If it or
+        any other append overtook a queued one, it would be rejected, and the leader would send the
+        data again.
         """
         return has_data(message) or (
             type(message) is AppendRequest

@@ -25,8 +25,8 @@ from raftlog.types import Entry
 
 
 def queued_tail(group: Group) -> tuple[int, list[Entry]]:
-    """Return the first index at which a group's files differ from its Raft log, and the log's
-    entries from there on.
+    """For a group whose files still wait for a queued truncation, return the first index at which
+    they differ from its Raft log, and the log's entries from there on.
 
     The group's queue of writes must begin with a truncation.
     """
@@ -57,8 +57,12 @@ class LateCuts:
         self._stored = stored
 
     def add(self, group: Group, ready: Ready, *, must_wait: bool) -> None:
-        """Queue the file writes of a staged Ready: one whose truncation `must_wait` until it is
-        durable, or any Ready that follows such a one."""
+        """Queue the writes that a Ready makes to its group's own files, instead of doing them now.
+
+        With `must_wait`, the Ready truncates the files, which may happen only once the write-ahead
+        log has that truncation durably. Without it, the Ready just has to stay behind an earlier
+        such truncation.
+        """
         if must_wait:
             group.pause.begin(PauseEvent.CUT_STAGED, ready.number)
         group.pause.queue.append((ready, must_wait))
@@ -66,8 +70,9 @@ class LateCuts:
             group.truncations += 1
 
     def advance(self, group: Group) -> None:
-        """Write a CUTTING group's queued Readies to its files, in order, up to the first truncation
-        that is not durable yet or needs a read from the disk."""
+        """Write the queued Readies of a group that waits for a truncation to its files, in order.
+        Stop at the first truncation that is not yet durable in the write-ahead log, or that needs a
+        read from the disk."""
         pause = group.pause
         try:
             while pause.queue and not (group.closed or group.offline):

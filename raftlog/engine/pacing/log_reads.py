@@ -1,9 +1,10 @@
-"""Keeps the core's reads of stored entries and of snapshots from blocking the event loop.
+"""Keeps the Raft core's reads of stored entries and of snapshots from blocking the event loop.
 
-Such a read is paused (`raftlog.ready.PausedRead`) if its data is not in memory, or if the pass has
-read enough: a broker that returns may be behind in thousands of groups. Groups then take turns. A
-read that fails or is too slow is repeated after a heartbeat interval, for as long as the core wants
-it. Only CorruptLog takes a group offline.
+Such a read is paused (`raftlog.ready.PausedRead`) if its data is not in memory, or if this
+iteration of the loop has already read `TURN_BYTES`: a restarted follower may be behind in thousands
+of groups. The groups then queue, and a few are resumed in each iteration. A read that fails or is
+too slow is repeated after a heartbeat interval, for as long as the core wants it. Only CorruptLog
+takes a group offline.
 """
 
 from __future__ import annotations
@@ -26,16 +27,17 @@ from raftlog.types import (
 )
 
 TURN_BYTES = threshold(2 * 1024 * 1024, tiny=(8192,))
-"""Once a pass has read this much, further reads wait for their turn."""
+"""All groups together may read this many bytes from their logs in one iteration of the event loop.
+Further reads are queued for later iterations."""
 ENTRY_BYTES = 2048
-"""Each entry counts as this many bytes in addition to its payload, for the time it takes to check
-and encode it."""
+"""Towards the limit on bytes read per iteration of the event loop, each entry counts as this many
+bytes in addition to its payload, for the time it takes to check and encode it."""
 RESUMED_PER_TURN = threshold(16, tiny=(1,))
 
 
 class LogReads:
-    """Limits how much all groups of one engine read in one pass of the loop, and resumes paused
-    reads in turn."""
+    """Limits how much all groups of one engine read from their logs in one iteration of the event
+    loop, and resumes the postponed reads in order."""
 
     def __init__(self, reactor: GuardedReactor, retry_us: int) -> None:
         self._reactor = reactor
@@ -43,23 +45,25 @@ class LogReads:
         self.used_bytes = 0
         self._waiting: deque[tuple[int, ReadDone]] = deque()
         self._first: set[int] = set()
-        """These groups were resumed in this turn and have not read yet. If they must wait again,
-        they go to the front of the queue."""
+        """These groups were just taken from the queue of postponed reads, and have not read yet. If
+        others use up the byte limit first, they go back to the front of the queue."""
 
     def begin_pass(self) -> None:
-        """Renew the budget for reads at the start of a pass, unless groups are queued for it. Then
-        only their turn renews it."""
+        """Reset the count of bytes read, at the start of an iteration of the event loop. While
+        groups are queued to read, it is reset only when they are resumed, so that others cannot
+        overtake them."""
         if not self._waiting:
             self.used_bytes = 0
 
     def check_turn(self, group: int) -> None:
-        """Raise WouldBlock if this pass has used up its budget for reads. The metadata group is
-        exempt."""
+        """Raise WouldBlock if `TURN_BYTES` have already been read from the logs in this iteration
+        of the event loop. The metadata group is exempt."""
         if self.used_bytes >= TURN_BYTES and group != METADATA_GROUP:
             raise WouldBlock(lambda callback, urgent: self._queue(group, callback))
 
     def count(self, group: int, size: int) -> None:
-        """Charge a group's read of `size` bytes to this pass's budget."""
+        """Count a group's read of `size` bytes towards the limit for this iteration of the event
+        loop."""
         self.used_bytes += size
         self._first.discard(group)
 
@@ -104,8 +108,8 @@ def nowait(log: GroupLog) -> AbstractContextManager[object]:
 
 
 def prepare_truncate(log: GroupLog, first: int) -> None:
-    """Load what a truncation at `first` needs, if `log` is a `NonBlockingLog`. Raises
-    WouldBlock."""
+    """Load into memory what `log` needs to truncate at index `first` without blocking, if it is a
+    `NonBlockingLog`. Raises WouldBlock if that requires a read from the disk."""
     if (prepare := getattr(log, "prepare_truncate", None)) is not None:
         with nowait(log):
             prepare(first)

@@ -13,12 +13,14 @@ from __future__ import annotations
 import sys
 
 CLIENTS_SHARE = 4
-"""Clients may write at least one in this many bytes, however much other leaders send."""
+"""While writes are throttled because the write-ahead log is filling up, this node's own clients get
+at least 1/CLIENTS_SHARE of the allowed rate, however much other leaders replicate to it."""
 LEADERS_DEBT = 8
-"""Leaders' appends wait while their debt exceeds the free space divided by this number."""
+"""While the write-ahead log is filling up, appends from other leaders may run ahead of the allowed
+write rate by 1/LEADERS_DEBT of its free space. Beyond that they have to wait."""
 SAVINGS = 32
-"""Writers that stay below their rate can save up the free space divided by this number for a
-burst."""
+"""Writers that stay below the allowed write rate may later exceed it in a burst, of at most
+1/SAVINGS of the write-ahead log's free space."""
 
 
 class WalSpace:
@@ -32,16 +34,17 @@ class WalSpace:
         self._debt = self._clients_debt = 0
 
     def relax(self) -> None:
-        """Lift all limits and forgive all debt, because the write-ahead log has plenty of space."""
+        """Stop throttling writers, and forget how far they were ahead of the allowed rate, because
+        the write-ahead log has plenty of space."""
         self.holds_clients, self.for_leaders = False, sys.maxsize
         self._debt = self._clients_debt = 0
 
     def update(self, written: int, of_clients: int, free_bytes: int, elapsed: float) -> None:
-        """Account for the bytes `written` since the last call, `of_clients` of them by clients, and
-        decide who must wait.
+        """Count the bytes `written` to the write-ahead log since the last call, `of_clients` of
+        them by this node's clients, and decide whether clients and other leaders must wait.
 
-        `elapsed` is the time since that call, as a fraction of the time for which `free_bytes` has
-        to last.
+        The allowed rate makes `free_bytes` last until recycling frees more. `elapsed` is the time
+        since the last call, as a fraction of that period.
         """
         free_bytes = max(0, free_bytes)
         paid, least = int(free_bytes * elapsed), -free_bytes // SAVINGS

@@ -1,16 +1,16 @@
-"""Limits the bytes that are written and not yet on the disk.
+"""Limits the bytes that are written but not yet synced to the disk.
 
-A write only copies into the page cache, until too much of that is dirty: then the kernel lets every
-writer sleep, the loop too. So the engine stays below that point, in three steps:
+A write only copies into the page cache, until too much of that is dirty: then the kernel blocks
+every writer, including the event loop. So the engine stays below that point, in three steps:
 
-1. at half of the limit, the logs with the most unsynced bytes are synced, in the background;
-2. at the limit, the disk `is_behind`: the application takes writes of clients only for a share of
-   what gets synced;
-3. at twice the limit, leaders' appends wait too (`held_appends`).
+1. At half of the limit, the logs with the most unsynced bytes are synced, in the background.
+2. At the limit, `is_behind` is set: clients may write only a fraction of what gets synced.
+3. At twice the limit, appends from other leaders wait too (`held_appends`).
 
 Bytes count until their group's own files are synced. Those that are not even durable in the
-write-ahead log have a lower limit, because the core keeps them in memory. The bound of the
-write-ahead log holds writers back in the same two ways (`wal_space`).
+write-ahead log have a lower limit, because the Raft core keeps them in memory. When the write-ahead
+log nears its size limit, clients and other leaders are made to wait as in steps 2 and 3
+(`wal_space`).
 """
 
 from __future__ import annotations
@@ -35,13 +35,14 @@ UNDURABLE_BYTES = 32 * 1024 * 1024
 STEP_BYTES = 1024 * 1024
 """The limits on unsynced data are checked at least once for this many written bytes."""
 CHECK_US = 2_000
-"""While the disk is behind, the limits on unsynced data are checked at this interval."""
+"""While writers have to wait for the disk, the engine checks at this interval whether they may
+continue."""
 CAUGHT_UP = 0.95
 """Leaders' appends that wait for the disk resume when the backlog has fallen to this fraction of
 the level that stopped them."""
 HELD_BACK_US = 5_000_000
-"""Writers count as held back once they have had to wait repeatedly for this long, and until none
-has waited for as long."""
+"""The disk is reported as too slow (`is_held_back`) once writers have had to wait for it repeatedly
+over this period. The report ends when no writer has waited for an equally long time."""
 
 
 class WriteBacklog:
@@ -50,8 +51,8 @@ class WriteBacklog:
     def __init__(self) -> None:
         self.is_behind = False
         self.is_stuck = False
-        """This is true while the disk hangs. If it is also behind, writes are refused instead of
-        waiting."""
+        """This is true while the disk hangs. If too much unsynced data has piled up as well
+        (`is_behind`), clients' writes are refused instead of delayed."""
         self.is_full = False
         """This is true while the write-ahead log is at its size limit. Writers that cannot wait
         must be refused."""
@@ -95,8 +96,9 @@ class WriteBack:
         horizon_us: Callable[[], int],
         deliver: Deliver,
     ) -> None:
-        """`checkpoint` syncs some groups (`Checkpoints.step`). `horizon_us` tells how long the
-        write-ahead log's space has to last (`WalRecycler.horizon_us`)."""
+        """`checkpoint(groups, done)` syncs the files of those groups (`Checkpoints.step`).
+        `horizon_us()` estimates the time until recycling frees space in the write-ahead log
+        (`WalRecycler.horizon_us`)."""
         self.limit_bytes = UNSYNCED_BYTES
         self.backlog = WriteBacklog()
         self.refuses = False
@@ -110,13 +112,14 @@ class WriteBack:
         self._dirty: dict[Group, int] = {}
         """This maps each group to its written bytes that no sync job covers yet."""
         self._written = self._durable = self._covered = self._forgotten = self._next_check = 0
-        """These byte counts only grow from the start of the engine; the backlogs are their
-        differences."""
+        """These are running totals of payload bytes: written, durable in the write-ahead log,
+        handed to a sync job, and no longer tracked. Their differences give the unsynced bytes. The
+        limits are checked again when `_written` reaches `_next_check`."""
         self._synced = 0
-        """This is the part of `_covered` whose sync jobs have run."""
+        """This is the running total of the bytes whose sync jobs have finished."""
         self._just_synced: deque[int] = deque()
-        """Sync jobs report their bytes here from their threads, and the loop adds them to
-        `_synced`."""
+        """Each finished sync job appends the number of bytes that it has synced to this queue, from
+        its own thread. The event loop adds them to the total `_synced`."""
         self._is_syncing = self._is_looking = self._is_far_behind = False
         self._wal = wal
         self._horizon_us = horizon_us
@@ -154,8 +157,9 @@ class WriteBack:
         return self._synced
 
     def staged(self, group: Group, ready: Ready) -> None:
-        """Count the entries or the snapshot chunk of a Ready that is written in this pass, and
-        check the limits if that is due."""
+        """Count the payload of a Ready that is being written (its entries or its snapshot chunk) as
+        unsynced. After every `STEP_BYTES` at most, also check whether writers must wait for the
+        disk."""
         size = 0 if ready.snapshot is None else len(ready.snapshot.data)
         for entry in ready.entries:
             size += len(entry.payload)
@@ -170,8 +174,9 @@ class WriteBack:
             self._check()
 
     def counted(self, group: Group, job: Callable[[], None]) -> Callable[[], None]:
-        """Wrap a group's sync job, which must have just been made, so that the group's unsynced
-        bytes count as synced once it has run."""
+        """Wrap the job that syncs a group's files, so that the group's currently unsynced bytes
+        count as synced once the job has run. Call this right after making the job, before any
+        further write."""
         size = self._dirty.pop(group, 0)
         self._covered += size
 
@@ -184,7 +189,8 @@ class WriteBack:
         return run
 
     def forget(self, group: Group) -> None:
-        """Stop counting the unsynced bytes of a group that checkpoints will not sync."""
+        """Stop counting a group's unsynced bytes towards the limit, because its files will not be
+        synced: for example, it was removed."""
         self._forgotten += self._dirty.pop(group, 0)
 
     def _is_durable(self, written: int) -> None:
@@ -208,8 +214,8 @@ class WriteBack:
             self._look_later()
 
     def _account(self) -> None:
-        """Update the clients' credit and the write-ahead log's budget with what was written and
-        synced since the last check."""
+        """Recompute how many bytes clients and other leaders may still write, from what was written
+        and synced since the last check and from the write-ahead log's free space."""
         now_us, synced, wal = self._reactor.now_us(), self.synced_bytes, self._wal
         earned = (synced - self._checked_synced) // CLIENTS_SHARE
         credit = min(self._credit + earned - self._of_clients, self.limit_bytes // 16)
