@@ -11,7 +11,8 @@ from partitions.storage.compaction.latest_positions import LatestPositions
 
 @mutant(fault=14)
 def drop_the_latest_value(patch: Patch) -> None:
-    """Compaction removes every record whose key it has indexed, even the latest one."""
+    """Plant a bug: compaction removes every record whose key it has indexed, even the latest
+    one."""
     begin = LatestPositions.__init__
 
     def later(self: LatestPositions, start: int) -> None:
@@ -24,7 +25,8 @@ def drop_the_latest_value(patch: Patch) -> None:
 
 @mutant(fault=14)
 def drop_deletions_at_once(patch: Patch) -> None:
-    """The second compaction removes tombstones, whatever `delete.retention.ms` is."""
+    """Plant a bug: the second compaction that sees a tombstone removes it, even if
+    `delete.retention.ms` has not passed."""
     begin = CompactionFilter.__init__
 
     def hasty(self: CompactionFilter, latest: Any, aborted: Any, horizon: Any) -> None:

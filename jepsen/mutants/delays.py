@@ -1,4 +1,5 @@
-"""Deliberate bugs in delay topics, and in how their targets detect repeated deliveries."""
+"""Deliberate bugs in delay topics, which hold records until they are due and then deliver them to a
+target topic, and in how the target detects repeated deliveries."""
 
 from __future__ import annotations
 
@@ -19,7 +20,8 @@ from partitions.storage.states.producers import ProducerTable
 
 @mutant()
 def deliver_what_is_almost_due(patch: Patch) -> None:
-    """A delay topic also delivers the records that only become due within the next 10 ms."""
+    """Plant a bug: a delay topic (which holds records until they are due) delivers records up to 10
+    ms early."""
     due = DueIndex.due
 
     def early(self: DueIndex, now_ms: int, max_records: int, max_bytes: int) -> Due | None:
@@ -30,14 +32,15 @@ def deliver_what_is_almost_due(patch: Patch) -> None:
 
 @mutant()
 def let_retention_pass_waiting_records(patch: Patch) -> None:
-    """Retention deletes records of a delay topic that have not been delivered yet."""
+    """Plant a bug: retention deletes records of a delay topic (which holds records until they are
+    due) that have not been delivered yet."""
     patch.setattr(DelayPartition, "kept_from", lambda self: self.replica.high_watermark)
 
 
 @mutant()
 def go_on_before_the_target_commits(patch: Patch) -> None:
-    """A delay topic considers a batch delivered as soon as it is sent, before the target commits
-    it."""
+    """Plant a bug: a delay topic (which forwards records to a target topic when they are due)
+    considers a batch delivered as soon as it is sent, before the target topic has committed it."""
     send = DelayedDeliveries.send
 
     def hasty(self: DelayedDeliveries, group: int, delay_topic_id: bytes, *rest: Any) -> None:
@@ -50,14 +53,16 @@ def go_on_before_the_target_commits(patch: Patch) -> None:
 
 @mutant()
 def ignore_the_mark_of_a_room(patch: Patch) -> None:
-    """The target ignores the last sequence number from a delay topic, and appends a retry again."""
+    """Plant a bug: a topic that receives due records from a delay topic ignores the last sequence
+    number that it got from there, and so appends a retried delivery twice."""
     patch.setattr(ProducerTable, "delivered", lambda self, producer_id: 0)
 
 
 @mutant()
 def let_the_mark_of_a_room_expire(patch: Patch) -> None:
-    """The target lets a delay topic's last sequence number expire, like an idempotent
-    producer's."""
+    """Plant a bug: a topic that receives due records from a delay topic lets that sender's last
+    sequence number expire, like an idempotent producer's. It can then no longer recognize a late
+    retry as a duplicate."""
     expire = ProducerTable.expire
 
     def also_delay_topics(self: ProducerTable, offset: int) -> None:
@@ -72,14 +77,16 @@ def let_the_mark_of_a_room_expire(patch: Patch) -> None:
 
 @mutant()
 def deliver_aborted_records(patch: Patch) -> None:
-    """A delay topic's index ignores aborts, so records of aborted transactions are delivered."""
+    """Plant a bug: a delay topic (which holds records until they are due) also delivers the records
+    of aborted transactions."""
     with_visibility = vars(log_reader)["with_visibility"]
     patch.setattr(log_reader, "with_visibility", lambda data, aborted: with_visibility(data, []))
 
 
 @mutant()
 def forget_cancellations_on_failover(patch: Patch) -> None:
-    """A new leader of a delay topic delivers what was cancelled."""
+    """Plant a bug: a new leader of a delay topic (which holds records until they are due) forgets
+    which records clients have cancelled, and delivers them."""
     begin = LeaderState.__init__
 
     def forgetful(self: LeaderState, *, waiting: WaitingRecords, **rest: Any) -> None:
@@ -92,7 +99,8 @@ def forget_cancellations_on_failover(patch: Patch) -> None:
 
 @mutant()
 def deliver_in_the_order_of_offsets(patch: Patch) -> None:
-    """Records that are delivered together are ordered by offset, instead of by their due time."""
+    """Plant a bug: when a delay topic (which holds records until they are due) delivers several
+    records together, it orders them by offset instead of by due time."""
     pack = PartitionDelivery._pack
 
     def unsorted(

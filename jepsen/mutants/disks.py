@@ -25,7 +25,7 @@ from raftlog.wal.wal import Wal
 
 @mutant(fault=1)
 def never_sync(patch: Patch) -> None:
-    """The write-ahead log reports data as durable without a sync."""
+    """Plant a bug: the write-ahead log reports data as durable without a sync."""
 
     def empty(self: Wal) -> Callable[[], None]:
         target = self._last_round
@@ -36,20 +36,21 @@ def never_sync(patch: Patch) -> None:
 
 @mutant(fault=1)
 def sync_only_the_reference(patch: Patch) -> None:
-    """A large batch, which the write-ahead log only refers to, is acknowledged with its segment
-    unsynced."""
+    """Plant a bug: a large batch is acknowledged without a sync of its segment file. The
+    write-ahead log holds only a pointer to such a batch, so a power loss can destroy it."""
     patch.setattr(PinnedSegment, "sync", lambda self: None)
 
 
 @mutant(fault=16)
 def recover_without_checksums(patch: Patch) -> None:
-    """Recovery accepts a torn group commit of the write-ahead log."""
+    """Plant a bug: crash recovery does not verify the checksums of the write-ahead log's data, and
+    so accepts a write that reached the disk only in part."""
     patch.setattr(scan, "_body_is_valid", lambda wal_segment, found: True)
 
 
 @mutant(fault=16)
 def trust_the_disk(patch: Patch) -> None:
-    """Batches are sent to consumers and followers without checking their CRC."""
+    """Plant a bug: batches are sent to consumers and followers without checking their CRC."""
 
     class Fits:
         def __ne__(self, other: object) -> bool:
@@ -61,19 +62,22 @@ def trust_the_disk(patch: Patch) -> None:
 
 @mutant()
 def serve_reads_after_a_truncation(patch: Patch) -> None:
-    """What was read from a file, or is being read, is served after the file was truncated."""
+    """Plant a bug: truncating a file does not invalidate the cached and pending reads of that file,
+    so the broker serves bytes that have been removed."""
     patch.setattr(ReadPool, "drop", lambda self, path: None)
 
 
 @mutant()
 def go_on_with_a_bad_log(patch: Patch) -> None:
-    """A replica that finds its log corrupt reports it, but stays in the group."""
+    """Plant a bug: a replica that finds its log corrupt reports that, but goes on taking part in
+    its Raft group instead of going offline."""
     patch.setattr(OfflineGroups, "take", lambda self, group, reason: None)
 
 
 @mutant()
 def let_engines_stand(patch: Patch) -> None:
-    """An error on a full disk aborts the engine's current pass, and is then ignored."""
+    """Plant a bug: the broker's event loop swallows the OSError of a full disk. The Raft work that
+    raised the error is left half done, and the broker neither handles that nor stops."""
 
     def swallow(self: GuardedReactor, callback: Callable[..., object], *args: object) -> None:
         with suppress(OSError):
@@ -86,8 +90,9 @@ def let_engines_stand(patch: Patch) -> None:
 
 @mutant()
 def let_the_wal_grow(patch: Patch) -> None:
-    """The write-ahead log applies no backpressure, and prepares no spare file while it has surplus
-    segments."""
+    """Plant a bug: the write-ahead log can grow without limit. It does not slow writers down, and
+    does not run the job that reuses or removes its old files while more of them wait to be
+    recycled."""
     prepare = Wal.prepare_spare_job
 
     def when_idle(self: Wal, **options: Any) -> Callable[[], None] | None:
@@ -99,21 +104,23 @@ def let_the_wal_grow(patch: Patch) -> None:
 
 @mutant()
 def count_only_finished_syncs(patch: Patch) -> None:
-    """A sync that never returns is not noticed."""
+    """Plant a bug: a broker detects a slow disk only from syncs that have finished, so it never
+    notices a sync that hangs."""
     patch.setattr(SlowDisk, "_waiting_us", lambda self, now_us: 0)
 
 
 @mutant()
 def ignore_the_disks_of_others(patch: Patch) -> None:
-    """A broker with a slow disk transfers its leaderships to brokers whose disks are just as
-    slow."""
+    """Plant a bug: a broker with a slow disk transfers its leaderships to brokers whose disks are
+    just as slow."""
     patch.setattr(SlowDisk, "_is_suspect", lambda self, node: False)
 
 
 @mutant()
 def check_followers_once_a_second(patch: Patch) -> None:
-    """The writes of followers and new replicas do not count until the next check of the free
-    space."""
+    """Plant a bug: a broker does not subtract replicated writes (to followers and new replicas)
+    from its estimate of the free disk space. They can fill the disk before the next periodic
+    measurement."""
 
     def takes_message(self: DiskGuard, message: Any, size: int, *, is_new: bool) -> bool:
         return not (self.full and has_data(message))
@@ -124,23 +131,24 @@ def check_followers_once_a_second(patch: Patch) -> None:
 
 @mutant()
 def keep_the_reserve_from_compactions(patch: Patch) -> None:
-    """Compaction may not use the disk's reserve, so a disk that a compacted topic has filled stays
-    full."""
+    """Plant a bug: compaction may not use the free space that the broker keeps in reserve. A disk
+    that a compacted topic has filled then stays full, since compaction needs space before it frees
+    any."""
     patch.setattr(DiskGuard, "is_tight", False)
 
 
 @mutant()
 def end_the_broker_for_one_partition(patch: Patch) -> None:
-    """A periodic task hits an error in one partition's files, and does not take the replica
-    offline."""
+    """Plant a bug: when compaction or another periodic task finds one partition's files corrupt,
+    the error escapes from the task instead of taking only that replica offline."""
     for module in compaction, sweep:
         patch.setattr(module, "offline_if_damaged", nullcontext)
 
 
 @mutant()
 def let_the_store_fill_the_disk(patch: Patch) -> None:
-    """The key-value store's clients, leader and snapshots ignore the disk's reserve of free
-    space."""
+    """Plant a bug: the brokers' embedded key-value store ignores the minimum of free disk space.
+    Its clients' writes, its replication and its snapshots can then fill the disk completely."""
     patch.setattr(DiskGuard, "refusal", lambda self, size: "")
     patch.setattr(DiskGuard, "takes_command", lambda self, size: True)
     patch.setattr(DiskGuard, "upkeep_floor", lambda self: 0)

@@ -14,7 +14,8 @@ from partitions.errors import ErrorCode
 
 @mutant(fault=15)
 def answer_groups_before_commit(patch: Patch) -> None:
-    """A coordinator applies and acknowledges records before they are committed."""
+    """Plant a bug: a group coordinator applies and acknowledges changes, such as offset commits,
+    before their records are committed in its log."""
     append = Appender._append
 
     def hasty(self: Appender, batch: Any) -> None:
@@ -26,19 +27,21 @@ def answer_groups_before_commit(patch: Patch) -> None:
 
 @mutant(fault=15)
 def serve_groups_before_they_are_loaded(patch: Patch) -> None:
-    """A new coordinator serves its groups before it has loaded them."""
+    """Plant a bug: a new coordinator serves its groups before it has loaded them."""
     patch.setattr(Loader, "start", lambda self: self._later(self._done))
 
 
 @mutant(fault=15)
 def take_commits_of_zombies(patch: Patch) -> None:
-    """Offset commits of former members are accepted."""
+    """Plant a bug: the group coordinator accepts offset commits from consumers that are no longer
+    members of the group."""
     patch.setattr(ClassicGroup, "check_commit", lambda self, *member, **how: ErrorCode.NONE)
 
 
 @mutant()
 def fence_members_that_join_again(patch: Patch) -> None:
-    """A known member that rejoins with epoch 0 is fenced, as if its epoch were outdated."""
+    """Plant a bug: a known member that rejoins with epoch 0 is fenced, as if its epoch were
+    outdated."""
     sender = ConsumerGroup._sender
 
     def strict(self: ConsumerGroup, request: Any) -> Any:

@@ -1,4 +1,5 @@
-"""Deliberate bugs in restoring a cluster from disk snapshots, and in detecting cloned brokers."""
+"""Deliberate bugs in restoring a cluster from disk snapshots, and in detecting brokers that run on
+a copy of a data directory."""
 
 from __future__ import annotations
 
@@ -21,7 +22,8 @@ from raftlog.wal.wal import Wal
 
 @mutant()
 def restore_without_new_terms(patch: Patch) -> None:
-    """A restore from disk snapshots does not move the partitions to new Raft terms."""
+    """Plant a bug: restoring a cluster from disk snapshots leaves the partitions in their old Raft
+    terms, instead of moving them to terms that have never been used."""
     right = Wal.stage_hard_state
 
     def restore(*arguments: Any, **options: Any) -> None:
@@ -41,68 +43,72 @@ def restore_without_new_terms(patch: Patch) -> None:
 
 @mutant()
 def reuse_forgotten_group_ids(patch: Patch) -> None:
-    """After a restore, new partitions get the Raft group ids of a topic that the metadata
-    forgot."""
+    """Plant a bug: after a cluster is restored from disk snapshots, new partitions reuse the Raft
+    group ids of topics that were created after the metadata's snapshot."""
     patch.setattr(recoveries, "GROUPS_PER_RECOVERY", 0)
 
 
 @mutant()
 def reuse_forgotten_producer_ids(patch: Patch) -> None:
-    """After a restore, producer ids continue from the restored metadata, so some are issued
-    twice."""
+    """Plant a bug: after a cluster is restored from disk snapshots, producer ids continue from the
+    snapshot's counter, so the ids issued since the snapshot are issued again."""
     right = decisions.allot_producer_ids
     patch.setattr(decisions, "allot_producer_ids", lambda *given: right(*given[:3]))
 
 
 @mutant()
 def know_replicas_by_their_group_alone(patch: Patch) -> None:
-    """A broker ignores topic ids, so a forgotten topic's replica runs in a new topic's Raft
-    group."""
+    """Plant a bug: a broker identifies a replica on its disk by the Raft group id alone, without
+    checking the topic id. If the metadata has lost a topic and reused its group id, the old topic's
+    replica joins the new topic's group."""
     patch.setattr(ReplicaManager, "_check_topic", lambda self, group, topic: None)
 
 
 @mutant()
 def begin_new_groups_in_old_terms(patch: Patch) -> None:
-    """After a restore, a Raft group that only a later snapshot has starts over in terms it has
-    used."""
+    """Plant a bug: after a cluster is restored from disk snapshots, newly created Raft groups begin
+    in the lowest term. A group that only a later snapshot of some disk contains then reuses terms
+    in which it has already written entries."""
     patch.setattr(broker, "lowest_term", lambda recovery: 0)
 
 
 @mutant()
 def trust_committed_entries(patch: Patch) -> None:
-    """A follower trusts and acknowledges its committed entries, although its leader has other
-    ones."""
+    """Plant a bug: a follower does not notice that the leader's log contradicts entries which the
+    follower has committed, and acknowledges them as if both logs matched."""
     patch.setattr(divergence, "_contradicts", lambda replica, index, term: False)
 
 
 @mutant()
 def store_no_timelines(patch: Patch) -> None:
-    """A broker never stores its peers' timelines, so a snapshot of its running disk lacks them.
-
-    A timeline lists the processes that have run on a data directory, and exposes stale copies of
-    it.
-    """
+    """Plant a bug: a broker keeps only in memory which processes have run on each peer's data
+    directory. Restored from a snapshot of its running disk, it cannot recognize a peer that runs on
+    a stale copy of a directory."""
     patch.setattr(KnownTimelines, "_store", lambda self, replica: None)
 
 
 @mutant()
 def leave_peer_rounds_unsynced(patch: Patch) -> None:
-    """A broker never syncs the file with its peers' latest group commits, so a disk snapshot lacks
-    them.
+    """Plant a bug: a broker never syncs the file that records how far each peer's write-ahead log
+    has advanced, so a disk snapshot lacks these positions.
 
-    That file exposes stale copies of directories below feature level 10.
+    Below feature level 10, brokers need that file to recognize a peer that runs on a stale copy of
+    its data directory.
     """
     patch.setattr(identities, "write_rounds", lambda fs, rounds, sync: write_rounds(fs, rounds))
 
 
 @mutant()
 def check_only_the_peer_itself(patch: Patch) -> None:
-    """Two intact brokers connect, although they have followed different copies of a third
-    broker."""
+    """Plant a bug: two brokers accept each other's connection without comparing what they know of
+    the other brokers. They then miss that each has followed a different copy of a third broker's
+    data directory."""
     patch.setattr(Identities, "_check_third", lambda *arguments: None)
 
 
 @mutant()
 def vote_beside_a_clone(patch: Patch) -> None:
-    """A broker votes without catching up, although a clone has acknowledged records in its name."""
+    """Plant a bug: a broker votes in Raft elections without catching up first, although another
+    process, started from a copy of its data directory, has acknowledged records under its node
+    id."""
     patch.setattr(Engine, "catch_up_before_voting", lambda self: None)

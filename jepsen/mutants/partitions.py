@@ -19,7 +19,7 @@ from raftlog.host.mesh import Mesh
 
 @mutant(fault=2)
 def ack_before_quorum(patch: Patch) -> None:
-    """acks=all is answered as soon as the leader has appended the records."""
+    """Plant a bug: acks=all is answered as soon as the leader has appended the records."""
     append = PartitionReplica.append
 
     def hasty(self: PartitionReplica, batch: Any, header: Any, *, on_done: Any, **how: Any) -> Any:
@@ -33,7 +33,8 @@ def ack_before_quorum(patch: Patch) -> None:
 
 @mutant(fault=8)
 def serve_what_is_not_committed(patch: Patch) -> None:
-    """Consumers can read up to the leader's log end offset."""
+    """Plant a bug: consumers can read up to the leader's log end offset, and so get records that
+    are not committed."""
     append = PartitionReplica.append
 
     def show(self: PartitionReplica, *batch: Any, **how: Any) -> Any:
@@ -47,8 +48,8 @@ def serve_what_is_not_committed(patch: Patch) -> None:
 
 @mutant()
 def trim_leaders_only(patch: Patch) -> None:
-    """Followers ignore the commands that delete records, so only the leader's log start
-    advances."""
+    """Plant a bug: followers ignore the commands that delete records, so only the leader's log
+    start advances."""
     committed = PartitionReplica.committed
 
     def lazy(self: PartitionReplica, index: int, offset: int) -> None:
@@ -61,14 +62,15 @@ def trim_leaders_only(patch: Patch) -> None:
 
 @mutant(fault=10)
 def accept_every_sequence(patch: Patch) -> None:
-    """The leader does not check sequence numbers, so a batch that a producer retries is appended
-    twice."""
+    """Plant a bug: the leader does not check sequence numbers, so a batch that a producer retries
+    is appended twice."""
     patch.setattr(ProducerTable, "check", lambda self, header: ACCEPTED)
 
 
 @mutant(fault=10)
 def forget_producers_on_failover(patch: Patch) -> None:
-    """Followers do not track idempotent producers, so a new leader cannot detect their retries."""
+    """Plant a bug: followers do not track idempotent producers, so a new leader cannot detect their
+    retries."""
     appended = ProducerTable.appended
 
     def leaders_only(self: ProducerTable, *batch: Any) -> None:
@@ -80,7 +82,9 @@ def forget_producers_on_failover(patch: Patch) -> None:
 
 @mutant(fault=10)
 def remember_a_truncated_batch(patch: Patch) -> None:
-    """The first batch that a truncation removes stays in the table of producers."""
+    """Plant a bug: after a log truncation, the idempotent producers' state still lists the first
+    removed batch. A retry of that batch is then taken for a duplicate, although the log no longer
+    has it."""
     truncate = ProducerTable.truncate
 
     def after(self: ProducerTable, offset: int) -> bool:
@@ -92,8 +96,8 @@ def remember_a_truncated_batch(patch: Patch) -> None:
 
 @mutant()
 def forget_what_retention_has_freed(patch: Patch) -> None:
-    """Retention by size does not count the bytes that it has already freed, and deletes too
-    much."""
+    """Plant a bug: retention by size does not count the bytes that it has already freed, and
+    deletes too much."""
     target = retention.retention_target
 
     def greedy(segments: Any, config: Any, start: int, now_ms: int, end: int, **how: Any) -> Any:
@@ -111,7 +115,8 @@ def forget_what_retention_has_freed(patch: Patch) -> None:
 
 @mutant()
 def forget_the_duplicate(patch: Patch) -> None:
-    """A retried batch is acknowledged with the log end offset, instead of its original offset."""
+    """Plant a bug: a retried batch is acknowledged with the log end offset, instead of its original
+    offset."""
 
     def end(self: PartitionReplica, duplicate: Any, acks: int, on_done: Any) -> None:
         outcome = AppendOutcome(ErrorCode.NONE, self.end_offset, -1, self.log_start_offset)
@@ -122,8 +127,9 @@ def forget_the_duplicate(patch: Patch) -> None:
 
 @mutant()
 def wait_for_tcp(patch: Patch) -> None:
-    """A broker keeps its connection to a silent peer, so recovery waits for TCP's
-    retransmissions."""
+    """Plant a bug: a broker keeps its connection to a peer that has gone silent, instead of
+    reconnecting. After a network partition has healed, the two must wait for TCP's next
+    retransmission."""
     from partitions.testing.mesh import SimMesh  # only needed in simulations
 
     for mesh in (Mesh, SimMesh):
@@ -132,12 +138,15 @@ def wait_for_tcp(patch: Patch) -> None:
 
 @mutant()
 def hide_what_the_controller_does_not_hear(patch: Patch) -> None:
-    """Brokers reach the controller only directly, and hide fenced leaders from their clients."""
+    """Plant a bug for brokers that are cut off from the controller alone: they do not reach it
+    through other brokers, and so get fenced. Clients are then no longer told of the partitions that
+    these brokers still lead."""
     patch.setattr(PeerReachability, "connected_nodes", lambda self: [])
     patch.setattr(PartitionLeadership, "is_live", lambda self, broker: not broker.fenced)
 
 
 @mutant()
 def call_late_changes_done(patch: Patch) -> None:
-    """Changes of topics are acknowledged without a successful response from the controller."""
+    """Plant a bug: a broker reports success for a change of topics that it has forwarded to the
+    controller, even if the forwarded request failed or timed out."""
     patch.setattr(ControllerCall, "_fail_all", lambda self, code, message: None)

@@ -17,7 +17,8 @@ from raftlog.engine import Group, reconfiguration
 
 @mutant()
 def delete_replicas_before_the_move(patch: Patch) -> None:
-    """A broker deletes a replica as soon as it is unassigned, before the move has finished."""
+    """Plant a bug: a broker deletes a replica as soon as it is unassigned, before the move has
+    finished."""
     reassigned = ReplicaManager._reassigned
 
     def hasty(self: ReplicaManager, group: int, partition: Any) -> None:
@@ -28,7 +29,8 @@ def delete_replicas_before_the_move(patch: Patch) -> None:
 
 @mutant()
 def trust_old_assignments(patch: Patch) -> None:
-    """After a restart, a broker creates and deletes replicas according to outdated metadata."""
+    """Plant a bug: after a restart, a broker creates and deletes replicas according to outdated
+    metadata."""
     start = ReplicaManager.open
 
     def open_at_once(self: ReplicaManager, engine: Any, known: Any) -> Any:
@@ -40,7 +42,7 @@ def trust_old_assignments(patch: Patch) -> None:
 
 @mutant()
 def count_learners(patch: Patch) -> None:
-    """The leader counts learners toward the majority that commits an entry."""
+    """Plant a bug: the leader counts learners toward the majority that commits an entry."""
     right = replication.advance_commit
 
     def advance(replica: Any, leader: Any) -> None:
@@ -55,13 +57,15 @@ def count_learners(patch: Patch) -> None:
 
 @mutant()
 def vote_without_the_log(patch: Patch) -> None:
-    """A replica that comes back with an empty log votes for anybody."""
+    """Plant a bug: a replica that was deleted and created again votes in Raft elections while its
+    log is still empty, and so supports any candidate."""
     patch.setattr(RaftReplica, "is_joining", False)
 
 
 @mutant()
 def prefer_replicas_that_do_not_vote(patch: Patch) -> None:
-    """Preferred leader election transfers leadership to a learner that is still catching up.
+    """Plant a bug: preferred leader election transfers leadership to a learner that is still
+    catching up.
 
     The Raft core refuses that with an exception, which stops the broker.
     """
@@ -84,14 +88,15 @@ def prefer_replicas_that_do_not_vote(patch: Patch) -> None:
 
 @mutant()
 def leave_the_store_behind(patch: Patch) -> None:
-    """The brokers' key-value store keeps its first voters when those of the metadata quorum
-    change."""
+    """Plant a bug: the Raft group of the brokers' embedded key-value store keeps its initial
+    voters, instead of following changes of the metadata quorum's voters."""
     patch.setattr(FollowedVoters, "_update", lambda self: None)
 
 
 @mutant()
 def drop_voters_for_silent_successors(patch: Patch) -> None:
-    """An old voter is removed without waiting for its successor, if that is silent at the
+    """Plant a bug: during a reassignment, the leader removes an old voter from the Raft group
+    without waiting for the replica that is to replace it, if that replica is not responding at the
     moment."""
     right = reconfiguration._exchanged
 
@@ -103,8 +108,8 @@ def drop_voters_for_silent_successors(patch: Patch) -> None:
 
 @mutant()
 def promote_with_entries_on_their_way(patch: Patch) -> None:
-    """A learner replaces a voter once the rest of the log has been sent to it, but not
-    acknowledged."""
+    """Plant a bug: a learner is promoted in place of a voter as soon as the rest of the log has
+    been sent to it, before it has acknowledged those entries."""
 
     def caught_up(self: Node, learner: Any) -> bool:
         progress = self.progress.get(learner)
@@ -115,7 +120,8 @@ def promote_with_entries_on_their_way(patch: Patch) -> None:
 
 @mutant()
 def want_the_voters_of_a_replayed_log(patch: Patch) -> None:
-    """A leader changes a quorum's voters according to replayed state that is not up to date yet."""
+    """Plant a bug: a leader that is still replaying its log already changes its Raft group's
+    voters, and so acts on an outdated list of the desired voters."""
     right = reconfiguration.Reconfiguration.resume
 
     def resume(self: reconfiguration.Reconfiguration) -> None:

@@ -1,4 +1,5 @@
-"""Deliberate bugs in a broker's recovery at startup, and in the return of offline replicas."""
+"""Deliberate bugs in a broker's recovery at startup, and in bringing back replicas that a storage
+error has taken offline."""
 
 from __future__ import annotations
 
@@ -17,22 +18,23 @@ from raftlog.wal.scan import ScannedRow
 
 @mutant()
 def write_before_looking(patch: Patch) -> None:
-    """A starting broker repairs its write-ahead log before it checks whether it may start at
-    all."""
+    """Plant a bug: a starting broker repairs, and so changes, its write-ahead log without first
+    running the checks that could make it refuse to start."""
     patch.setattr(directory, "_check", lambda *arguments: None)
 
 
 @mutant()
 def cut_before_looking(patch: Patch) -> None:
-    """Recovery truncates a log to its checkpoint, although it lacks a batch that it has to
-    replay."""
+    """Plant a bug: at startup, a broker truncates a partition's log to its last synced position
+    even if it cannot read a batch that it has to replay after that position. A correct broker
+    leaves the files untouched, and takes the replica offline."""
     patch.setattr(opening, "hold_back", lambda *arguments: {})
 
 
 @mutant()
 def take_unreachable_for_lost(patch: Patch) -> None:
-    """A batch that one start could not read is never looked for again, and its segment is
-    truncated."""
+    """Plant a bug: a batch that a broker could not read during one startup is recorded as lost for
+    good, and its segment is truncated, although the read error may have been temporary."""
     right = Payloads._entry
 
     def entry(
@@ -54,7 +56,9 @@ def take_unreachable_for_lost(patch: Patch) -> None:
 
 @mutant()
 def skip_references_of_offline_groups(patch: Patch) -> None:
-    """A batch whose write was torn as its replica went offline counts as lost data."""
+    """Plant a bug: at startup, a broker does not verify the batches of an offline replica for which
+    the write-ahead log only has a pointer into a segment file. A batch that was half written when
+    the replica went offline then counts as lost data, instead of as an unfinished write."""
     right = ScannedGroups.needed_references
 
     def needed(self: ScannedGroups) -> dict[int, set[int]]:
@@ -68,7 +72,9 @@ def skip_references_of_offline_groups(patch: Patch) -> None:
 
 @mutant()
 def keep_entries_again(patch: Patch) -> None:
-    """Each start replaces the saved entries of an offline replica by what its files have now."""
+    """Plant a bug: each startup rebuilds the side files that preserve an offline replica's last
+    Raft entries, and ignores the batches already saved there. A batch is then lost if its segment
+    file has been truncated in the meantime."""
     right = KeptEntries._with_payloads
     patch.setattr(KeptEntries, "_with_payloads", lambda self, records, _: right(self, records, []))
     skip_references_of_offline_groups(patch)
@@ -76,13 +82,15 @@ def keep_entries_again(patch: Patch) -> None:
 
 @mutant()
 def take_a_mount_point_for_the_disk(patch: Patch) -> None:
-    """If the partitions' disk is not mounted, replicas without a checkpoint are recreated in its
-    place."""
+    """Plant a bug: a broker writes no marker file on the partitions' disk, and so cannot tell when
+    that disk is not mounted. It then recreates, in the empty mount point, the replicas whose files
+    have never been checkpointed (recorded as synced)."""
     patch.setattr(manager, "mark_mounted", lambda fs: None)
 
 
 @mutant()
 def forget_peers_at_a_restart(patch: Patch) -> None:
-    """A restarted node accepts a stale copy of a peer's directory."""
+    """Plant a bug: a node forgets at a restart how far its peers' data directories had advanced,
+    and so accepts a peer that runs on a stale copy of its directory."""
     patch.setattr(identities, "read_rounds", lambda fs: {})
     store_no_timelines(patch)

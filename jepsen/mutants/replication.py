@@ -16,7 +16,7 @@ from raftlog.types import ReplicaId
 
 @mutant(fault=1)
 def ack_before_sync(patch: Patch) -> None:
-    """A follower acknowledges entries that are only in the page cache."""
+    """Plant a bug: a follower acknowledges entries that are only in the page cache."""
     right = following.on_append
 
     def on_append(replica: Any, state: Any, sender: Any, request: AppendRequest) -> None:
@@ -35,7 +35,7 @@ def ack_before_sync(patch: Patch) -> None:
 
 @mutant(fault=1)
 def count_itself_before_sync(patch: Patch) -> None:
-    """The leader considers its own entries durable as soon as they are written."""
+    """Plant a bug: the leader considers its own entries durable as soon as they are written."""
     right = replication.broadcast
 
     def broadcast(replica: Any, leader: RaftLeader) -> None:
@@ -47,13 +47,14 @@ def count_itself_before_sync(patch: Patch) -> None:
 
 @mutant(fault=2)
 def count_a_minority(patch: Patch) -> None:
-    """The leader commits an entry with one replica fewer than a majority."""
+    """Plant a bug: the leader commits an entry with one replica fewer than a majority."""
     patch.setattr(replication, "agreed", lambda values: sorted(values)[len(values) // 2 + 1])
 
 
 @mutant(fault=4)
 def commit_old_terms_by_counting(patch: Patch) -> None:
-    """Figure 8 of the Raft paper: entries of old terms are committed by counting replicas."""
+    """Plant the bug of figure 8 in the Raft paper: a leader commits entries of earlier terms by
+    counting their replicas."""
     right = replication.advance_commit
 
     def advance(replica: Any, leader: RaftLeader) -> None:
@@ -65,8 +66,8 @@ def commit_old_terms_by_counting(patch: Patch) -> None:
 
 @mutant(fault=6)
 def cut_to_commit_for_a_new_leader(patch: Patch) -> None:
-    """A follower truncates to its own high watermark for a new leader, as Kafka did before
-    KIP-101."""
+    """Plant a bug: when a follower gets a new leader, it truncates its log to its own high
+    watermark, as Kafka did before KIP-101."""
     right = following.on_append
 
     def on_append(replica: Any, state: Any, sender: Any, request: AppendRequest) -> None:
@@ -85,7 +86,8 @@ def cut_to_commit_for_a_new_leader(patch: Patch) -> None:
 
 @mutant(fault=7)
 def keep_what_conflicts(patch: Patch) -> None:
-    """Conflicting entries, with another term at the same index, are kept."""
+    """Plant a bug: a follower keeps its entries that conflict with the leader's (same index,
+    another term), instead of truncating them."""
     right = following._first_new
 
     def first_new(replica: Any, entries: Any) -> int:
@@ -97,7 +99,7 @@ def keep_what_conflicts(patch: Patch) -> None:
 
 @mutant(fault=9)
 def read_without_a_quorum(patch: Patch) -> None:
-    """A leader serves reads without confirming its leadership."""
+    """Plant a bug: a leader serves reads without confirming its leadership."""
 
     def ask(replica: Any, context: int, now_us: int) -> None:
         leads = type(replica.state) is RaftLeader
@@ -108,10 +110,12 @@ def read_without_a_quorum(patch: Patch) -> None:
 
 @mutant()
 def vouch_for_what_a_follower_once_knew(patch: Patch) -> None:
-    """A leader still trusts the commit index that a follower knew before its restart.
+    """Plant a bug: a leader assumes that a restarted follower still knows the commit index that it
+    knew before.
 
-    It lets the brokers' shared heartbeat stand in for the group's own at once. The follower refuses
-    that, and so never hears from its leader.
+    The leader therefore sends no heartbeats for this Raft group, and relies on the one heartbeat
+    that two brokers share for all their groups. The restarted follower does not accept that
+    substitute, and so never hears from its leader.
     """
     cover = Node.cover
 
@@ -128,7 +132,7 @@ def vouch_for_what_a_follower_once_knew(patch: Patch) -> None:
 
 @mutant(fault=18)
 def append_while_a_snapshot_is_installed(patch: Patch) -> None:
-    """Entries are appended to a log that is being replaced by a snapshot."""
+    """Plant a bug: entries are appended to a log that is being replaced by a snapshot."""
     right = following.on_append
 
     def on_append(replica: Any, state: Any, sender: Any, request: Any) -> None:

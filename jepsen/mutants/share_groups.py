@@ -20,7 +20,8 @@ from partitions.errors import ErrorCode
 
 @mutant()
 def answer_workers_before_it_is_stored(patch: Patch) -> None:
-    """Acknowledgements are answered before the new state is durable."""
+    """Plant a bug: a partition's leader confirms a share consumer's acknowledgements before the
+    records' new state is durable."""
     save = LedSharePartition._save
 
     def hasty(self: LedSharePartition, done: Any, *state: DurableState) -> None:
@@ -34,8 +35,8 @@ def answer_workers_before_it_is_stored(patch: Patch) -> None:
 
 @mutant()
 def forget_single_records_on_failover(patch: Patch) -> None:
-    """A new leader only loads a share group's start offset, and forgets which later records are
-    done."""
+    """Plant a bug: a new leader only loads a share group's start offset, and forgets which later
+    records are done."""
     begin = LedSharePartition._begin
 
     def forget(self: LedSharePartition, state: DurableState) -> None:
@@ -46,8 +47,8 @@ def forget_single_records_on_failover(patch: Patch) -> None:
 
 @mutant()
 def count_deliveries_anew_on_failover(patch: Patch) -> None:
-    """Delivery counts are not stored, so a new leader counts each record's deliveries from 1
-    again."""
+    """Plant a bug: delivery counts are not stored, so a new leader counts each record's deliveries
+    from 1 again."""
     durable = SharePartition.durable
 
     def uncounted(self: SharePartition) -> DurableState:
@@ -60,14 +61,15 @@ def count_deliveries_anew_on_failover(patch: Patch) -> None:
 
 @mutant()
 def take_acknowledgements_without_a_lock(patch: Patch) -> None:
-    """A consumer can acknowledge records whose acquisition lock has expired and passed to
-    another."""
+    """Plant a bug: a consumer can acknowledge records whose acquisition lock has expired and passed
+    to another."""
     patch.setattr(SharePartition, "_check_lock", lambda self, member, first, last: None)
 
 
 @mutant()
 def lose_dead_letters(patch: Patch) -> None:
-    """Records are archived before their dead letters are durable."""
+    """Plant a bug: a share group archives a failed record, never to deliver it again, before its
+    copy in the dead-letter topic is durable."""
     write = DeadLetterAccess.write
 
     def hasty(self: DeadLetterAccess, place: Any, batch: bytes, done: Any) -> None:
@@ -79,7 +81,8 @@ def lose_dead_letters(patch: Patch) -> None:
 
 @mutant()
 def take_offsets_for_records(patch: Patch) -> None:
-    """Workers get all offsets of a batch, also those that compaction has left without a record."""
+    """Plant a bug: a share group's consumers acquire every offset of a batch, even the offsets
+    whose records compaction has removed."""
 
     def every_offset(self: ShareReader, head: Any, batch: Any) -> range:
         return range(head.base_offset, head.next_offset)
@@ -89,27 +92,30 @@ def take_offsets_for_records(patch: Patch) -> None:
 
 @mutant()
 def forget_backoff_on_failover(patch: Patch) -> None:
-    """A new leader delivers released records at once, before their backoff is over."""
+    """Plant a bug: after a failover, the new leader redelivers the records that a share group's
+    consumers have released at once, before their retry backoff is over."""
     patch.setattr(SharePartition, "_loaded", lambda self, now_us, records: records)
 
 
 @mutant()
 def blame_every_record_of_a_lost_worker(patch: Patch) -> None:
-    """A record that crashes its consumers drags their other records into the dead-letter topic
-    too."""
+    """Plant a bug: when a share consumer crashes, all records that it held count as failed. One
+    record that keeps crashing consumers then drags harmless records into the dead-letter topic."""
     patch.setattr(SharePartition, "_lost", SharePartition._returned)
 
 
 @mutant()
 def isolate_within_one_partition_only(patch: Patch) -> None:
-    """During the isolated last delivery of a record, its consumer also gets other partitions'
-    records."""
+    """Plant a bug: a share consumer that gets a record's last delivery attempt also gets records of
+    other partitions. That attempt should be delivered alone, so that a crash of the consumer can be
+    blamed on the one record."""
     patch.setattr(isolation, "admitted", lambda member, windows: IfIsolated.TAKE)
 
 
 @mutant()
 def leave_large_records_out_of_dead_letters(patch: Patch) -> None:
-    """A dead letter has no copy of a record that exceeds its topic's max.message.bytes."""
+    """Plant a bug: if a share group's failed record is larger than its topic's `max.message.bytes`,
+    the entry in the dead-letter topic lacks the copy of the record."""
     demands = DeadLetterAccess._demands
 
     def narrow(self: DeadLetterAccess, topic: str) -> Any:
@@ -121,16 +127,17 @@ def leave_large_records_out_of_dead_letters(patch: Patch) -> None:
 
 @mutant()
 def count_deleted_records_as_done(patch: Patch) -> None:
-    """A share group does not store how many of its records retention deleted before they were
-    done."""
+    """Plant a bug: a share group does not count the records that retention deleted before its
+    consumers had finished them, so their loss goes unreported."""
     trim = SharePartition.trim
     patch.setattr(SharePartition, "trim", lambda self, log_start: 0 * trim(self, log_start))
 
 
 @mutant()
 def report_uncommitted_sequences(patch: Patch) -> None:
-    """A replay of dead letters learns that its batch has arrived, before that batch is
-    committed."""
+    """Plant a bug: a leader includes uncommitted batches when it reports a producer's last sequence
+    number. The tool that replays a dead-letter topic then believes that its batch has arrived,
+    although a failover can still lose it."""
 
     def hasty(replica: Any, producer_id: int, *, leads: bool) -> int:
         known = {each.producer_id: each.last_sequence for each in replica.active_producers()}

@@ -10,8 +10,11 @@ from raftlog.core import invariants
 
 
 class Patch(Protocol):
-    """Applies a mutant's changes: pytest's MonkeyPatch undoes them, and the module `builtins` does
-    not."""
+    """An object whose `setattr` replaces parts of quorate's code, to plant a deliberate bug.
+
+    Pass pytest's MonkeyPatch to have the changes undone after a test, or the module `builtins` to
+    make them permanent.
+    """
 
     def setattr(self, target: Any, name: str, value: Any, /) -> None:
         """Replace an attribute of `target`, like the built-in function `setattr`."""

@@ -12,7 +12,8 @@ from partitions.replicas.replica import PartitionReplica
 
 @mutant(fault=11)
 def lose_a_marker(patch: Patch) -> None:
-    """The coordinator sends no commit or abort marker to the last partition of a transaction."""
+    """Plant a bug: the coordinator sends no commit or abort marker to the last partition of a
+    transaction."""
     send = MarkerSender.send
 
     def most(self: MarkerSender, end: Any, partitions: Any, *then: Any) -> None:
@@ -23,8 +24,8 @@ def lose_a_marker(patch: Patch) -> None:
 
 @mutant(fault=12)
 def keep_the_epoch(patch: Patch) -> None:
-    """A new producer with the same transactional id keeps the epoch, so the old one is not
-    fenced."""
+    """Plant a bug: a new producer with the same transactional id keeps the epoch, so the old one is
+    not fenced."""
     begin, fence = transaction.begin_producer, transaction.fence
 
     def begin_again(known: Any, *producer: Any) -> Any:
@@ -40,13 +41,13 @@ def keep_the_epoch(patch: Patch) -> None:
 
 @mutant(fault=13)
 def ignore_the_last_stable_offset(patch: Patch) -> None:
-    """Consumers with `read_committed` also get records of open transactions."""
+    """Plant a bug: consumers with `read_committed` also get records of open transactions."""
     end = property(lambda replica: replica.high_watermark)
     patch.setattr(PartitionReplica, "last_stable_offset", end)
 
 
 @mutant(fault=13)
 def serve_aborted_records(patch: Patch) -> None:
-    """Fetch responses list no aborted transactions, so `read_committed` consumers get their
-    records."""
+    """Plant a bug: Fetch responses list no aborted transactions, so `read_committed` consumers get
+    their records."""
     patch.setattr(PartitionReplica, "aborted_transactions", lambda self, offset, batches: ())

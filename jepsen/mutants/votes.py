@@ -17,14 +17,15 @@ from raftlog.wal.wal import Wal
 
 @mutant(fault=3)
 def speak_before_vote_is_durable(patch: Patch) -> None:
-    """Messages of a new term, including votes, are sent before (term, vote) is on disk."""
+    """Plant a bug: messages of a new term, including votes, are sent before (term, vote) is on
+    disk."""
     patch.setattr(RaftReplica, "send", lambda self, to, message: self.outbox.append((to, message)))
 
 
 @mutant(fault=3)
 def forget_vote(patch: Patch) -> None:
-    """A replica persists its term but not its vote, so it can vote twice in a term after a
-    restart."""
+    """Plant a bug: a replica persists its term but not its vote, so it can vote twice in a term
+    after a restart."""
     right = Node._note_write
 
     def note_write(self: Node, ready: Any) -> None:
@@ -37,20 +38,22 @@ def forget_vote(patch: Patch) -> None:
 
 @mutant(fault=3)
 def forget_term_and_vote(patch: Patch) -> None:
-    """Neither the term nor the vote is ever written."""
+    """Plant a bug: a Raft replica never writes its term or its vote to disk."""
     patch.setattr(Wal, "stage_hard_state", lambda self, group, state: None)
 
 
 @mutant(fault=5)
 def vote_for_shorter_logs(patch: Patch) -> None:
-    """The vote ignores whether the candidate's log is up to date (Raft paper, section 5.4.1)."""
+    """Plant a bug: a voter does not check whether the candidate's log is up to date (Raft paper,
+    section 5.4.1)."""
     patch.setattr(election, "_up_to_date", lambda replica, request: True)
 
 
 @mutant()
 def believe_any_accuser(patch: Patch) -> None:
-    """A node believes that its own directory is stale when even a peer that it would refuse says
-    so."""
+    """Plant a bug: a node believes any peer that says, in a handshake, that the node runs on a
+    stale copy of its data directory. It does so even if that peer fails the node's own checks, and
+    should be refused."""
     right = Identities.check
 
     def check(self: Identities, mine: Any, theirs: Any, address: str) -> None:
@@ -63,8 +66,9 @@ def believe_any_accuser(patch: Patch) -> None:
 
 @mutant()
 def count_on_silent_voters(patch: Patch) -> None:
-    """Campaigns that need a frozen broker's vote use up the limited slots, and delay winnable
-    ones."""
+    """Plant a bug: a broker starts elections that it cannot win without the vote of a connected but
+    unresponsive peer. Only a limited number of a broker's Raft groups may campaign at once, so
+    these elections delay the winnable ones."""
 
     def reaches_majority(self: PeerReachability, group: Any) -> bool:
         voters = group.node.configuration.voters
