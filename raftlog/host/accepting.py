@@ -61,8 +61,8 @@ class Newcomers:
 
     @contextmanager
     def one(self) -> Iterator[None]:
-        """Count one connection during the `with` block, which is cancelled if a newer one evicts
-        it."""
+        """Count a connection as being in its handshake during the `with` block. The block is
+        cancelled if too many newer connections arrive."""
         if self.full:
             self._scopes.pop(0).cancel()
         with trio.CancelScope() as scope:

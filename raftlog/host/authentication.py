@@ -55,7 +55,8 @@ async def prove(sock: socket.socket, secret: bytes, sent: bytes, heard: bytes) -
 async def demand_proof(
     sock: socket.socket, secret: bytes, heard: bytes, hello: bytes, alternate: bytes = b""
 ) -> bytes:
-    """Answer the hello `heard` with the frame `hello`, and verify the dialling side's proof.
+    """Authenticate a peer that has dialled this node: answer its hello `heard` with `hello`, and
+    verify its proof that it knows the secret.
 
     Return the bytes that the caller must still send to complete the handshake: this side's proof,
     or `hello` itself if there is no secret. Raises PeerFault and OSError.

@@ -56,8 +56,11 @@ class Patience:
         self._most = most
 
     def failed(self, took_s: float) -> None:
-        """Double the factor after a slow failure. Reset it at its maximum, or after a quick
-        refusal."""
+        """Adjust the timeout multiplier after a connection attempt that failed in `took_s` seconds.
+
+        A slow failure doubles the multiplier. It returns to 1 after a quick failure, or if it was
+        at its maximum.
+        """
         grows = took_s >= CONNECT_S and self.factor < self._most
         self.factor = 2 * self.factor if grows else 1
 
@@ -147,9 +150,11 @@ async def _look_up(name: _Name, answered: trio.Event, host: str, port: int) -> N
 
 
 async def _first_connection(found: tuple[Any, ...], patience: int) -> socket.socket:
-    """Connect to one address with up to `patience` overlapping attempts, CONNECT_S apart.
+    """Connect to one resolved address, and start another parallel attempt every CONNECT_S seconds,
+    up to `patience` attempts.
 
-    The first attempt that succeeds or fails decides. Raises OSError.
+    The first attempt that finishes gives the result: its socket is returned, or its OSError is
+    raised.
     """
     family, kind, protocol, _, address = found
     opened: list[socket.socket] = []

@@ -1,12 +1,13 @@
-"""Lets the poller wait for its next input by itself, for as long as trio has nothing to do.
+"""Lets the poller (the task that reads all sockets) wait for input by itself, while trio has
+nothing else to do.
 
-A turn of trio's scheduler costs as much as a small pass, and each message or completed sync would
-take one. So a process that owns its loop, as a broker does, stays in the poller between passes. It
-returns to trio as soon as a task is woken, one of trio's own descriptors is ready, or trio's next
-deadline has come. No task waits longer than it would otherwise.
+One iteration of trio's scheduler costs as much as handling a small message, and each message or
+completed sync would take one. So a process that owns its loop, as a broker does, stays in the
+poller between inputs. It returns to trio as soon as a task is woken, one of trio's own descriptors
+is ready, or trio's next deadline has come. No task waits longer than it would otherwise.
 
 Trio does not publish the descriptor on which it waits. If a release of trio has it elsewhere, the
-poller returns to trio after each pass, which is only slower.
+poller returns to trio for every wait, which is only slower.
 """
 
 from __future__ import annotations
@@ -20,8 +21,8 @@ from trio.lowlevel import Task
 from raftlog.host.loop_watch import LoopWatch
 
 STAY_MAX_S: Final = 0.2
-"""The poller returns to trio at least this often, so that trio notices a deadline that a callback
-has set on a cancel scope."""
+"""The task that polls the sockets lets trio's scheduler run at least this often, so that trio
+notices a deadline that a callback has set on a cancel scope."""
 
 
 class DirectWait:
@@ -31,9 +32,11 @@ class DirectWait:
     """
 
     def __init__(self, task: Task, own: int, of_trio: int, watch: LoopWatch) -> None:
-        """Prepare to wait on the poller's descriptor `own` and on trio's, for the poller's `task`.
+        """Prepare for `task`, which reads all sockets, to wait on two epoll descriptors at once:
+        its `own`, and that of trio's loop.
 
-        Each wait is reported to `watch`, as trio reports its own.
+        Each wait is reported to `watch`, which measures how long the event loop goes without
+        polling.
         """
         self._task = task
         self._only_own = [(own, select.POLLIN)]

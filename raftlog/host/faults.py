@@ -11,8 +11,8 @@ from raftlog.boundary import PAUSE_US, Boundary
 
 
 def plain_boundary() -> Boundary:
-    """Create the `Boundary`, which handles unexpected exceptions, for a process without an
-    engine."""
+    """Create a `Boundary`, which decides whether an unexpected exception is fatal, for a process
+    that has no Raft engine to supply one."""
     return Boundary(lambda: time.monotonic_ns() // 1000)
 
 

@@ -16,15 +16,17 @@ from raftlog import system
 
 SLACK_BYTES: Final = 12 * 1024 * 1024
 SLACK_SHARE: Final = 0.04
-"""The heap is trimmed when its gaps have grown by SLACK_BYTES plus this fraction of the live data.
-Gaps that will soon be reused are not worth returning, because touching fresh memory is slow."""
+"""Free heap memory is returned to the operating system when it has grown by SLACK_BYTES plus this
+fraction of the live data. Returning it sooner would not pay, because it may soon be reused, and
+touching fresh memory is slow."""
 LOOK_S: Final = 5.0
 BUSY_CORES: Final = 0.1
 """The process counts as having been under load only if it has used at least this many cores."""
 
 
 class Heap:
-    """Trims the heap when the process's memory grows by more than its live data explains."""
+    """Returns free heap memory to the operating system when the process has grown by more than its
+    live data explains."""
 
     def __init__(self) -> None:
         self._least: int | None = None
@@ -46,9 +48,10 @@ class Heap:
 
 
 class AfterLoad:
-    """Trims the heap once the process's CPU load has fallen by half.
+    """Returns free heap memory to the operating system once the process's CPU load has fallen by
+    half.
 
-    Trimming during the load would not help, because the gaps would be reused at once.
+    Doing so during the load would not help, because the memory would be reused at once.
     """
 
     def __init__(self) -> None:

@@ -52,7 +52,8 @@ OTHER_DIALS_WITHIN_S = 3.0
 """A node that expects to be dialled dials by itself after this time. The other node may not know
 its address yet, or may have been formatted with other voters."""
 HANDSHAKE_TIMEOUT_S = 3.0
-"""A handshake must finish within this time, which `Patience` multiplies after a timeout."""
+"""A handshake with a peer must finish within this time. After a timeout, the next attempts get a
+multiple of it (`Patience`)."""
 ANYBODY = -1
 """This stands for the node id when an address is dialled without knowing which node is there."""
 BREAK_GRACE_S = 2.0
@@ -101,7 +102,8 @@ class Guests(Protocol):
 
 
 class PeerTls(Protocol):
-    """The TLS settings for connections between nodes, each of which has a certificate as a node."""
+    """The TLS settings for connections between nodes. Both sides present a certificate, which must
+    entitle them to act as a node."""
 
     advice: str
     """This advice is logged for the operator when a node without TLS is refused."""
@@ -219,12 +221,12 @@ class Mesh:
         """This has the last failure logged for each dialled node, so that repeats are not
         logged."""
         self._breaks_since: dict[int, float] = {}
-        """This maps a node to the time since which it has closed every connection dialled from
-        here."""
+        """This maps a peer to the time since which every connection dialled to it has been closed.
+        Failures are logged only after a grace period, because the peer may be restarting."""
         self._not_refusing: set[int] = set()
         self._refuse_plain: set[int] = set()
         """A plaintext handshake with these nodes failed. If TLS is optional, the next attempt uses
-        it."""
+        TLS."""
         self.events: PeerEvents
         """These callbacks receive the peers' frames and connection events. Set them before
         `run`."""
@@ -234,8 +236,9 @@ class Mesh:
         self.guests: Guests | None = None
         self.identities = Identities(self._me, lambda node: node in self.connected())
         self.initial_voters_of: dict[int, tuple[ReplicaId, ...]] = {}
-        """This maps each of `voters` to the initial voters that it reported when it was last
-        dialled."""
+        """This maps the node id of each initial voter to the list of initial voters that it
+        reported when it was last dialled. A different list shows that it was formatted for another
+        quorum."""
 
     def disagreement(self) -> str | None:
         """Return a message if a voter was formatted with other initial voters, or None.
@@ -415,10 +418,11 @@ class Mesh:
             await self._serve(met.sock, met.theirs)
 
     async def _keep_connected(self, node: int, kind: int, dialled: set[int]) -> None:
-        """Keep dialling the connection of this `kind` to `node` whenever it is down.
+        """Keep dialling the control or the bulk connection (`kind`) to `node` whenever it is down.
 
-        `dialled` has the kinds of connection that this node has open to the peer. If there is one,
-        this node has begun the link, and completes it even if the peer should have dialled.
+        Normally only one node of a pair dials. `dialled` has the kinds of connection that this node
+        has open to the peer: once it has dialled one, it also dials the other, even if the peer
+        should have dialled.
         """
         backoff, patience = Backoff(DIAL_BACKOFF_MIN_S, DIAL_BACKOFF_MAX_S), Patience()
         while True:
@@ -639,7 +643,7 @@ def _bad_frame(replica: ReplicaId, stream: Stream, error: PeerFault) -> None:
 def _reason(
     error: trio.TooSlowError | PeerFault | OSError, tls: PeerTls | None, limit_s: float
 ) -> str:
-    """Return the message for the operator that explains why a handshake failed."""
+    """Return the message for the operator that explains why a handshake with a peer failed."""
     if isinstance(error, trio.TooSlowError):
         return (
             f"no whole hello within {limit_s:g} s: it is still starting, or is not a quorate broker"

@@ -1,10 +1,10 @@
-"""Serves all readable sockets of an event loop in one pass, by callbacks instead of tasks.
+"""Serves all readable sockets of an event loop together, by callbacks instead of tasks.
 
-Trio wakes a task for each readable socket, and each task would finish a pass of its own: a group
-commit of the write-ahead log, a sync, and a send to each peer. Here the sockets stay registered
-with one `ReadWatch`, whose descriptor is all that trio waits for. Input that arrives at the same
-time shares a pass, and a busy loop reads again without a task switch. `direct_wait` saves that
-switch between passes too.
+A *pass* handles input and then flushes the result: one group commit of the write-ahead log, a sync,
+and a send to each peer. Trio would wake a task for each readable socket, and each task would make a
+pass of its own. Here the sockets stay registered with one epoll set (`ReadWatch`), whose descriptor
+is all that trio waits for. Input that arrives at the same time shares a pass, and a busy loop reads
+again without a task switch. `direct_wait` saves that switch between passes too.
 """
 
 from __future__ import annotations
@@ -33,7 +33,8 @@ from raftlog.system.readiness import ReadWatch
 
 SHARED_MAX: Final = 32
 SHARED_BYTES: Final = 256 * 1024
-"""A pass of the poller ends once it has received this many bytes, or read SHARED_MAX sockets."""
+"""The poller stops reading, and lets the resulting work be flushed, once it has received this many
+bytes or read SHARED_MAX sockets."""
 TURN_S: Final = 0.002
 """After this many seconds of work, the poller lets other trio tasks run before it polls again."""
 
@@ -59,10 +60,11 @@ class Poller:
         self._readers: dict[int, _Reader] = {}
         self._ends: list[Callable[[], None]] = []
         self.is_sharing = False
-        """This is true while the poller runs a read callback, whose pass other callbacks may
-        join."""
+        """This is true while the poller runs a read callback. `after_input` then postpones its
+        callbacks until the other readable sockets have been read too."""
         self.shared_bytes = 0
-        """The read callbacks add the bytes that they receive in the current pass to this count."""
+        """This counts the bytes that the read callbacks have received since the poller last flushed
+        the resulting work. The callbacks add to it."""
         self._direct: DirectWait | None = None
         self._task = spawn_system_task(self._run, name="poller", context=copy_context())
 
@@ -94,8 +96,8 @@ class Poller:
                 raise reader.error
 
     def after_input(self, end: Callable[[], None]) -> None:
-        """Call `end` once when the current pass has read all its input, or at once outside of a
-        pass.
+        """Call `end` once, after the poller has read the sockets that are readable now. Outside a
+        read callback, call it at once.
 
         `end` must not raise.
         """

@@ -20,9 +20,11 @@ from raftlog import system
 from raftlog.host import poller
 
 ROUNDS_PER_PASS = 4
-"""Callbacks that call `call_soon` again are run in the same pass, up to this depth."""
+"""A deferred callback may defer another one with `call_soon`. Such chains run at once up to this
+depth, and the rest waits until other tasks have run."""
 TICK_US: Final = 1000
-"""Deadlines are rounded up to a multiple of this, so that timers that are close share a pass."""
+"""Timer deadlines are rounded up to a multiple of this, so that timers that are close need only one
+wakeup."""
 ALARM_MAX_US: Final = 3_600_000_000
 
 Job = Callable[[], object]
@@ -86,7 +88,7 @@ class _StorageThread:
 
     @contextmanager
     def running(self) -> Iterator[None]:
-        """Run the thread during the `with` block, whose exit waits for all queued jobs."""
+        """Run the storage thread during the `with` block, whose exit waits for all queued jobs."""
         self.event = system.WakeupDescriptor()
         with closing(self.event):
             self.thread.start()
@@ -186,15 +188,16 @@ class TrioReactor:
         other runs."""
         self._failure: BaseException | None = None
         self._in_pass = False
-        """This is true while input is handled. Its handler runs the deferred callbacks afterwards,
-        so `call_soon` need not wake a task."""
+        """This is true while the reactor handles a socket's input, a timer or a finished job. It
+        runs the deferred callbacks right afterwards, so `call_soon` need not wake a task for
+        them."""
         self._timers: list[tuple[int, int, TrioTimer]] = []
         self._sequence = 0
         self._timer_wake = Wake()
         self._armed_us = 0
         self._alarm: system.Alarm | None = None
-        """If the system has a timer descriptor, the poller runs the timers through it, because a
-        trio timeout costs as much as a whole pass."""
+        """This timerfd wakes the event loop for the next timer, or is None if the system has none.
+        It is used because a trio timeout costs as much as handling a message."""
         self._storage_threads = (_StorageThread("storage"), _StorageThread("storage-background"))
         self._readers = _Readers(self._storage_threads[1])
         self._after_input: Callable[[Callable[[], None]], None] = _at_once
@@ -355,7 +358,8 @@ class TrioReactor:
         return True
 
     def _set_alarm(self, alarm: system.Alarm, when_us: int) -> None:
-        """Set the alarm for `when_us`, unless it is already set for an earlier time."""
+        """Set the timerfd `alarm` to wake the event loop at `when_us`, unless it is already set for
+        an earlier time."""
         now_us = self.now_us()
         when_us = min(when_us, now_us + ALARM_MAX_US)
         at_us = -(-when_us // TICK_US) * TICK_US if when_us > now_us else now_us

@@ -372,13 +372,16 @@ class RaftHost:
             raise self._failure
 
     def _witness(self) -> os.stat_result:
-        """Stat a file that the write-ahead log keeps open, so that no other file can get its
-        inode."""
+        """Return the status of the write-ahead log's `witness` file, whose inode shows whether the
+        data directory was replaced.
+
+        The log keeps that file open, so no other file can get its inode number.
+        """
         return os.stat(self._fs.root / "wal" / WITNESS)
 
     async def _check_files(self, witness: os.stat_result) -> None:
-        """Stop the node if its files are deleted, moved or replaced, and keep refilling the
-        reserve.
+        """Periodically check that the node's files were not deleted, moved or replaced, and stop
+        the node if they were. Each check also replenishes the spare file descriptors.
 
         Writes to open files succeed after their deletion, but no restart would find the data.
         """

@@ -48,8 +48,8 @@ It returns the bytes consumed, and the size of the next frame or 0 if that is un
 a complete frame only if it has paused the stream, and then gets the frame again after `resume`.
 """
 RunPass = Callable[[Consume, memoryview], tuple[int, int]]
-"""A function that runs a `Consume` callback and then its deferred work, as `TrioReactor.run_pass`
-does."""
+"""A function that calls a frame handler on a buffer, and then runs the work that the handler has
+deferred, as `TrioReactor.run_pass` does."""
 
 
 class ReadAhead(Protocol):
@@ -147,8 +147,8 @@ class Stream:
         self.paused = False
         """This is true between `pause` and `resume`, while nothing is read."""
         self._repeats = False
-        """This is true after a pause, until the buffered bytes are handled again. Nothing new is
-        received meanwhile."""
+        """This is true from a pause until the frames that were buffered before it have been passed
+        to the consumer again. Nothing new is received meanwhile."""
         self._ahead = ahead or FullReadAhead()
         self._rest: tuple[memoryview, int, int] | None = None
         """Input that is not handled yet is kept here as (buffer, bytes in it, size of its first
@@ -283,10 +283,11 @@ class Stream:
                 await self._until_resumed()
 
     def _take(self, polling: poller.Poller, consume: Consume) -> bool:
-        """Receive once in the poller's callback, and consume the frames that are complete.
+        """Read once from the readable socket, and pass the complete frames to `consume`.
 
-        Return False to hand control back to the stream's task: at the end of the stream, after a
-        pause, or when the input needs more than another plain read, as with TLS.
+        This is the fast path, which runs as a callback. It returns False to wake the stream's trio
+        task instead: at the end of the stream, after a pause, or when the input needs more than
+        another plain read, as with TLS.
         """
         rest = self._rest
         if rest is None:
@@ -315,7 +316,9 @@ class Stream:
         return not self._repeats and (self._tls is None or not self._tls.buffered)
 
     def _keep(self, rest: memoryview, needed: int) -> bool:
-        """Copy unconsumed input to its own buffer. Return True if the poller can read the rest."""
+        """Save received bytes that are not consumed yet in a buffer of this stream. Return True if
+        plain socket reads can complete the frame, and False if the stream's trio task has to take
+        over."""
         held = memoryview(bytearray(rest)) if self.paused else self._copy(rest, needed)
         self._rest = held, len(rest), needed
         self.kept_bytes = len(rest)
@@ -324,10 +327,11 @@ class Stream:
     def _complete(
         self, polling: poller.Poller, consume: Consume, held: memoryview, have: int, needed: int
     ) -> bool:
-        """Continue a partial frame of which `held` now has `have` bytes, and consume it if
-        complete.
+        """Pass a partly received frame to `consume` if it is complete now. The buffer `held` has
+        `have` of its `needed` bytes.
 
-        Return False if the stream's task has to take over.
+        Return False if the stream's trio task has to continue the reading, instead of the socket's
+        callback.
         """
         if have < needed:
             if have == len(held):
@@ -343,8 +347,8 @@ class Stream:
         return goes_on
 
     async def _read_rest(self, consume: Consume, held: memoryview, have: int, needed: int) -> bool:
-        """Receive into `held` until all its frames are consumed. Return False if the stream ends
-        first."""
+        """Keep receiving into the buffer `held`, and passing frames to `consume`, until no partial
+        frame is left. Return False if the stream ends first."""
         try:
             while True:
                 count = await self._fill(held, have, needed)
@@ -365,9 +369,10 @@ class Stream:
         return held
 
     def _carry(self, held: memoryview, consumed: int, count: int, needed: int) -> memoryview:
-        """Move the rest of `held` to the front of a buffer with space for the whole frame.
+        """Move the unconsumed bytes of the buffer `held` to its front, or to a larger buffer if the
+        next frame needs one, and return that buffer.
 
-        While paused the buffer does not grow.
+        While the stream is paused, the buffer does not grow.
         """
         have = count - consumed
         capacity = have if self.paused else _capacity_for(needed, have)

@@ -21,7 +21,8 @@ from raftlog.launcher.run import ROOT, VARIABLE, choice
 
 FOLDER: Final = os.path.join(ROOT, "build", "compiled")
 INDEX: Final = f"index{EXTENSION_SUFFIXES[0]}.txt"
-"""The index file has this name, which differs for each version of Python and each platform."""
+"""This is the name of the text file that describes the compiled library. It differs for each
+version of Python and each platform."""
 GROUP: Final = "_quorate_hot"
 """mypyc compiles all modules of the hot path into one library, under this group name."""
 
@@ -40,11 +41,11 @@ class Index(NamedTuple):
     """This is a hash of the build's programs, module list and options."""
     modules: Sequence[str]
     sources: Sequence[str]
-    """These are the paths of the modules and of all they import, whose constants and types are
-    built in."""
+    """These are the paths of the source files that the library depends on: the compiled modules,
+    and the modules that they import, whose constants and types are compiled in."""
     content: str = ""
-    """This hash of the library is checked first, because loading a truncated library would
-    crash."""
+    """This is a hash of the library file. It is checked before loading, because a truncated library
+    would crash the process."""
 
     @property
     def library(self) -> str:

@@ -43,10 +43,11 @@ def pool(
 
 
 class _SameBuild:
-    """Makes a worker use the compiled modules if this process does.
+    """An argument for a worker process that, when unpickled, makes the worker use the compiled
+    modules if this process does.
 
-    It takes effect when the worker unpickles it, because unpickling the initializer, which comes
-    next, already imports modules.
+    The worker's initializer would be too late for that, because unpickling it already imports
+    modules.
     """
 
     def __reduce__(self) -> tuple[Callable[[], bool], tuple[()]]:

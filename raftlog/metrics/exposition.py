@@ -25,8 +25,8 @@ value."""
 
 
 class MetricRows(NamedTuple):
-    """A metric's name, and a function that returns its rows. That is called again for each
-    alias."""
+    """A metric's name, and a function that returns its current time series. The function is called
+    again for each other name under which the metric is exported."""
 
     name: str
     make: Callable[[], Iterable[Row]]

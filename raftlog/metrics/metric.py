@@ -26,8 +26,8 @@ class Metric(NamedTuple):
     omitted."""
     meaning: str
     alias_of: str = ""
-    """An alias exports the rows of the metric with this name. It is "" for a metric with its own
-    rows."""
+    """If this metric is only another name for a metric, this has the name of that original.
+    Otherwise it is ""."""
 
 
 class Section(NamedTuple):

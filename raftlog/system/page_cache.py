@@ -17,15 +17,20 @@ from io import BytesIO
 from typing import Final
 
 LARGE_BYTES: Final = 128 * 1024
-"""A read larger than this may check with mincore first whether its pages are cached.
+"""A non-blocking read larger than this may first check with mincore whether its pages are in the
+page cache.
 
-A miss with RWF_NOWAIT makes the kernel allocate all the pages and request them from the disk, on
-the caller's thread. But mincore takes as long as copying half a megabyte, so `DOUBTS` limits its
-use.
+That avoids a costly miss: with RWF_NOWAIT, the kernel would allocate all the pages and request them
+from the disk, on the caller's thread. But mincore takes as long as copying half a megabyte, so only
+some reads use it (`DOUBTS`).
 """
 DOUBTS: Final = 16
-"""After a page cache miss, this many large reads check with mincore first. Otherwise one in this
-many does, because a fast disk may deliver the pages before a read can report a miss."""
+"""After a page cache miss, this many large reads first check with mincore whether their pages are
+cached.
+
+Without a miss, one in this many large reads checks, because a fast disk may deliver the pages so
+quickly that a read never reports its miss.
+"""
 _REFUSED: Final = (errno.ENOTSUP, errno.EOPNOTSUPP, errno.EINVAL, errno.ENOSYS, errno.EPERM)
 _RESIDENT: Final = bytes(byte & 1 for byte in range(256))
 

@@ -277,8 +277,8 @@ class VirtualDisk:
         self.faults.add("write", nth, code)
 
     def fail_read(self, nth: int = 1, code: int = errno.ENOMEM) -> None:
-        """Make the nth read from now fail, counting only the retries of reads that `pread_nowait`
-        missed in the page cache."""
+        """Make the nth read from now that has to wait for the disk fail. A read counts only if it
+        repeats one that `pread_nowait` has missed in the page cache."""
         self.faults.add("read", nth, code)
 
     def evict(self, path: str = "", share: float = 1.0) -> None:

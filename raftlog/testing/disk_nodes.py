@@ -257,7 +257,8 @@ class SimDirectory:
         self.durable = dict(self.entries)
 
     def crash(self, random: Random) -> None:
-        """Keep a prefix of the unsynced changes, then crash everything below."""
+        """Simulate a power loss: keep only a random prefix of the directory's unsynced changes, and
+        then do the same to the files and directories in it."""
         kept = random.randint(0, len(self.changes)) if self.changes else 0
         for number, change in enumerate(self.changes):
             if change.decide(number < kept):

@@ -135,7 +135,8 @@ class VirtualReactor:
 
 
 class VirtualTimer:
-    """A callback that can be cancelled. Its item stays in the heap until it is due."""
+    """The handle of a scheduled callback, which can cancel it. A cancelled timer stays in the
+    reactor's queue until it is due."""
 
     __slots__ = ("_callback",)
 

@@ -64,7 +64,8 @@ def declared(*packages: str) -> tuple[Threshold, ...]:
 
 
 def draw(thresholds: Iterable[Threshold], seed: int, share: float) -> dict[Threshold, int]:
-    """Draw tiny values for about this share of the thresholds.
+    """Choose about `share` of the `thresholds` (constants that limit sizes or counts) at random,
+    and return a tiny test value for each.
 
     Each threshold has its own random numbers, so adding one does not change what the others get.
     """

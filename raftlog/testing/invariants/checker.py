@@ -23,7 +23,8 @@ from raftlog.types import Configuration, Entry, EntryKind, ReplicaId, Role
 
 
 class CheckedReplica(Protocol):
-    """The checker's view of one incarnation of one replica."""
+    """The interface through which the invariant checker inspects a replica, from one start of its
+    node to the next crash."""
 
     id: ReplicaId
     incarnation: int
@@ -67,9 +68,11 @@ class CheckedState:
         self.commit = 0
         self.matches: dict[ReplicaId, int] = {}
         self.configuration = Configuration(())
-        """The configuration in force before the current input, which may commit the next one."""
+        """This is the replica's membership configuration as of its previous input. The checker
+        keeps it because the current input may already have changed it."""
         self.check_configuration = True
-        """True if the log's configurations may have changed since the last comparison."""
+        """This is true if the log's membership entries may have changed since the checker last
+        compared them with the configuration that the Raft core uses."""
 
 
 class InvariantChecker:
@@ -230,7 +233,8 @@ class InvariantChecker:
         seen.term, seen.role = term, role
 
     def _chosen(self, subject: CheckedReplica, term: int) -> None:
-        """Check that a quorum of every active configuration has durably voted for the leader."""
+        """Check that a new leader has durable votes from a majority of the voters, and in a joint
+        configuration also from a majority of the outgoing voters."""
         me = subject.id
         configuration = subject.seen.configuration
         own = subject.directory.durable.hard_state == (term, me)
@@ -294,8 +298,8 @@ class InvariantChecker:
         self.history.commits(node.term, visible.read(first, commit + 1))
 
     def _changes(self, subject: CheckedReplica, ready: Ready) -> None:
-        """Check that a membership change is joint and starts after the previous one is
-        committed."""
+        """Check that the leader changes voters only through a joint configuration, and starts a
+        membership change only after the previous one is committed."""
         node, visible = subject.node, subject.directory.visible
         known = [(visible.meta.position.index, visible.meta.configuration)]
         known += visible.configurations()

@@ -44,7 +44,8 @@ class Change(NamedTuple):
 
 
 class Image:
-    """The content of one group's log, with its snapshot position and hard state."""
+    """An in-memory model of what one replica stores: its log entries, snapshot position and hard
+    state."""
 
     __slots__ = ("entries", "hard_state", "meta")
 
@@ -54,7 +55,7 @@ class Image:
         self.hard_state = NO_HARD_STATE
 
     def copy(self) -> Image:
-        """Return a copy that later changes to this image do not affect."""
+        """Return a copy of this model of the replica's log that later changes do not affect."""
         image = Image(self.meta)
         image.entries = self.entries[:]
         image.hard_state = self.hard_state
@@ -135,7 +136,8 @@ class Image:
 
 
 class DirectoryModel:
-    """The model of one replica's directory, over all incarnations of its node."""
+    """Models what one replica's disk must hold, across the restarts of its node, so that each
+    recovery can be checked against it."""
 
     def __init__(self, birth: SnapshotMeta) -> None:
         self.visible = Image(birth)
@@ -177,9 +179,11 @@ class DirectoryModel:
             self.durable.apply(self._in_flight.popleft())
 
     def recovered(self, found: Image) -> int:
-        """Compare the content found at a start with the model. Returns the number of lost changes.
+        """Check the log and hard state that a restart has `found` on disk against the model, and
+        return how many unsynced changes were lost.
 
-        Raises Violation unless it is the durable content plus a prefix of the changes in flight.
+        Raises Violation unless the disk has all durable changes, plus a prefix of the unsynced
+        ones.
         """
         # Try each prefix of the changes in flight, the shortest first. With three in flight, the
         # candidates are `durable` plus 0, 1, 2 and 3 of them, and `lost` is 3, 2, 1 and 0.
@@ -201,12 +205,12 @@ class DirectoryModel:
 
 
 def _under_snapshot_of(other: Image, image: Image) -> Image:
-    """Return a copy of `image` that has the snapshot of `other` if that is newer, so that the two
-    can be compared.
+    """Return a copy of the log `image` that is compacted to the snapshot of `other` if that is
+    newer, so that the expected and the recovered log can be compared.
 
-    Either the model or the disk may have the newer one. A snapshot is durable before the engine
-    reports it. And if the write-ahead log has all entries of a group, a start rebuilds its files
-    without the snapshot.
+    Either of them may have the newer snapshot. The disk may, because a snapshot is durable before
+    the engine reports it. The model may, because a start rebuilds a group's files without the
+    snapshot if the write-ahead log has all its entries.
     """
     position = other.meta.position
     under = image.copy()

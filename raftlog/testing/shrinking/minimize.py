@@ -36,7 +36,8 @@ class Minimizer:
         self._left = events_max
 
     def run(self) -> bool:
-        """Shrink as far as possible; False if the whole schedule does not break the invariant."""
+        """Shorten the list of recorded events as far as the failure still occurs. Return False if
+        even the complete list does not reproduce it."""
         if not self._holds_up(self.schedule.options, self.schedule.events):
             return False
         self._simplify_passes()
@@ -102,8 +103,9 @@ class Minimizer:
     # ----------------------------------------------------------------------------------- simpler
 
     def _simplify_passes(self) -> None:
-        """Try the schedule with an event loop that flushes after every input, so that it needs no
-        `pass` events."""
+        """Simplify the failing schedule by letting the event loop flush after every input, which
+        makes the `pass` events (ends of loop iterations) unnecessary. Keep that if it still
+        fails."""
         options = replace(self.schedule.options, pass_us=0)
         if options != self.schedule.options:
             events = [event for event in self.schedule.events if event.word != "pass"]
@@ -119,7 +121,8 @@ class Minimizer:
             self._holds_up(options(self.schedule.options), self.schedule.events)
 
     def _simplify_times(self) -> None:
-        """Advance clocks only by ticks, or by whole milliseconds where more is needed."""
+        """Remove the timestamps of the schedule's events wherever the failure still occurs, so that
+        only timers advance the clocks. Round the others up to whole milliseconds if possible."""
         if self.schedule.options.timing.lease_reads:
             return  # leases rely on clocks that run alike, as they did in the run
         if not self._map(lambda event: event._replace(at_us=0)):

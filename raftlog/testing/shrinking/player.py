@@ -34,8 +34,8 @@ from raftlog.testing.simulation.workload import SimOperation, command
 
 
 class _Node(SimNode):
-    """A node whose crashes lose the data that the schedule's event selects, instead of drawing
-    it."""
+    """A simulated node for replays. The recorded crash event decides which unsynced data it loses,
+    instead of a random draw."""
 
     process: SteppedProcess
     chosen_fate = 0
@@ -45,7 +45,8 @@ class _Node(SimNode):
 
 
 class _Replica(SimReplica):
-    """A replica that adds its Readies to the transcript."""
+    """A replica that writes each Ready (the Raft core's output) to the readable transcript of the
+    replay."""
 
     reported_commit = 0
 
@@ -70,7 +71,8 @@ class Played:
     events: list[ScheduleEvent] = field(default_factory=list)
     """The events that had an effect, each `deliver` with the frame that it delivered."""
     traces: list[list[str]] = field(default_factory=list)
-    """These are the transcript lines of each event. They are filled in only with `tell`."""
+    """For each replayed event, this has the lines that describe its effects. They are filled in
+    only if `play` was called with `tell=True`."""
 
 
 class Player(RaftWorld):
@@ -124,7 +126,8 @@ class Player(RaftWorld):
         return played
 
     def _note(self, played: Played) -> None:
-        """Record the current event. Its trace belongs to the event, not to the `trip` before it."""
+        """Add the event that was just replayed to the result, with its transcript lines. A planned
+        crash (`trip`) that interrupted it is added before it, without lines."""
         for event in self._current:
             played.events.append(event)
             played.traces.append([])

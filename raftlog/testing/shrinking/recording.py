@@ -96,8 +96,8 @@ class RecordedNode(SimNode):
     _last = 0
     """This is the position of the node's latest event in the cluster's record."""
     _step = _call = 0
-    """At the node's latest event, this many engine steps and disk calls were left until a planned
-    crash; 0 means that none was planned."""
+    """When the node's latest input was recorded, a planned crash was this many engine steps or disk
+    calls away. 0 means that none was planned."""
 
     def note(self, word: str, **fields: Any) -> None:
         """Record an input to this node, before the node handles it."""
@@ -127,8 +127,12 @@ class RecordedNode(SimNode):
         super().start(*settings)
 
     def fate(self) -> int:
-        """Draw which data the crash loses, and record the crash. A crash during an input is
-        recorded as a `trip` event before that input."""
+        """Draw the seed that decides which unsynced data a crash loses, and record the crash for
+        replay.
+
+        A crash in the middle of an input is recorded before that input, as a `trip` event that says
+        at which step it strikes.
+        """
         fate = super().fate()
         inside = self._step and not self.crash_in, self._call and self._cut_now()
         if any(inside):

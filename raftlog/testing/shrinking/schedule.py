@@ -31,11 +31,13 @@ SETTINGS = (
     "inline_sync_below_us",
     "coalesce_after_us",
 )
-"""The options that affect a schedule, besides the timing. They are in the `group` line."""
+"""These simulation options affect the replay of recorded events, so a saved schedule lists them in
+its `group` line. The Raft timing has a line of its own."""
 
 
 class ScheduleEvent(NamedTuple):
-    """One input to `node`. Fields that the command does not use keep their defaults."""
+    """One recorded input to a simulated `node`, such as a frame, a timer or a crash. Fields that
+    its command does not use keep their defaults."""
 
     word: str
     """The command, one of `WORDS`."""
@@ -49,8 +51,8 @@ class ScheduleEvent(NamedTuple):
     """This is the text of the frame to deliver, as `formatting` writes it. Any frame with this text
     matches."""
     age: int = 0
-    """If no frame has the text `message`, the frame of the same kind that has this many later ones
-    is delivered."""
+    """This selects a substitute if the replay has sent no frame with the text `message`: the frame
+    of the same kind that was sent this many before the latest one."""
     number: int = 0
     """This number identifies the client's read or write, as in `op5`."""
     group: int = 1
@@ -61,9 +63,11 @@ class ScheduleEvent(NamedTuple):
     """The core gets these random numbers for its election timeouts. Without them it gets the lowest
     possible ones."""
     step: int = 0
-    """In a `trip`, the process crashes before this step of the engine."""
+    """In a `trip` event (a crash in the middle of handling the next input), the process crashes
+    before this step of the engine."""
     call: int = 0
-    """In a `trip`, the process crashes during this disk call."""
+    """In a `trip` event (a crash in the middle of handling the next input), the process crashes
+    during the disk call with this number."""
     fate: int = 0
     """This seed decides which unsynced data a crash loses. 0 kills only the process, and loses
     nothing."""
@@ -86,7 +90,8 @@ WORDS = {
     "campaign": "campaign n1: start an election at once",
     "change": "change n1 voters=n1,n2 learners=n3: make these the members",
 }
-"""Every command, with an example. Commands for a group accept `group=2`."""
+"""This maps each command of a schedule (a replayable list of inputs) to an example with its
+meaning. Commands for a Raft group accept `group=2`."""
 
 _WITH_PEER = ("connect", "disconnect", "deliver", "transfer")
 _DETAILS = {

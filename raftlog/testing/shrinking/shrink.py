@@ -41,7 +41,8 @@ PLAIN = (
     "inline_sync_below_us",
     "coalesce_after_us",
 )
-"""Options that are reset to their defaults if possible."""
+"""While a failure is shrunk, each of these simulation options is reset to its default if the
+failure still occurs then."""
 LIVENESS = "a healed cluster"
 """The name of every liveness invariant starts with these words."""
 
@@ -126,7 +127,8 @@ class _Search:
 
 
 def _broken(cluster: RaftSimulation) -> str:
-    """Run the cluster; returns the broken invariant, as in `FailedSeed.invariant`."""
+    """Run the simulation, and return the name of the invariant that broke or the type of the
+    exception that ended it. Return "" if it passed."""
     try:
         cluster.run()
     except Exception as error:  # any exception of the code under test is a finding
@@ -135,7 +137,8 @@ def _broken(cluster: RaftSimulation) -> str:
 
 
 def _changes(options: SimOptions) -> Iterator[Change]:
-    """All simplifying changes, the most effective ones first."""
+    """Yield functions that each simplify the simulation's options in one way, such as removing a
+    fault. The most effective come first."""
     plain = SimOptions(seed=options.seed)
     for name in ("groups", "nodes"):
         yield _set(name, getattr(plain, name))
@@ -182,7 +185,11 @@ def _shorter(options: SimOptions, fault_phase_us: int) -> SimOptions:
 
 
 def _schedule(options: SimOptions, invariant: str) -> tuple[int, Minimizer | None, str]:
-    """Returns (number of recorded inputs, the finished search or None, the reason for None)."""
+    """Record the inputs of the failing simulation, and minimize them.
+
+    Return the number of recorded inputs, the finished `Minimizer` and "". If the inputs cannot
+    reproduce the failure, the last two are None and the reason.
+    """
     if invariant.startswith(LIVENESS):
         return 0, None, "the verdict is about what did not happen after all faults had ended"
     cluster = RecordedCluster(options)
@@ -212,7 +219,8 @@ _CONSEQUENCES = ("deliver", "sync", "background", "pass", "connect")
 
 
 def _blocks(played: Played) -> Iterator[list[tuple[ScheduleEvent, list[str]]]]:
-    """Group the events into blocks: a cause, or several of a kind, with the effects."""
+    """Split the replayed events into the paragraphs of a transcript. Each has one input, or several
+    of the same kind, and the events that follow from them."""
     block: list[tuple[ScheduleEvent, list[str]]] = []
     for event, trace in zip(played.events, played.traces, strict=True):
         last = block[-1][0].word if block else event.word

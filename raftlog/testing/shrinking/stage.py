@@ -1,4 +1,5 @@
-"""Processes and a network for replays: clocks, threads and frames advance only by events."""
+"""Provides the processes and the network for replaying a recorded simulation. Clocks advance, jobs
+finish and frames arrive only when a recorded event says so."""
 
 from __future__ import annotations
 
@@ -32,7 +33,8 @@ class FixedDraws(Random):
 
 
 class SteppedReactor(VirtualReactor):
-    """A reactor whose time is not used, because every process has its own clock."""
+    """The event loop for replaying a recorded simulation. Its own time is not used, because the
+    recorded events set each process's clock."""
 
     __slots__ = ("clock_us", "draws")
 
@@ -82,7 +84,8 @@ class SteppedProcess(SimProcess):
 
     @property
     def has_pass(self) -> bool:
-        """True if callbacks are deferred to the end of the pass."""
+        """Return whether callbacks are waiting to run at the end of the event loop's current
+        iteration."""
         return bool(self._soon)
 
     def offload(
@@ -109,7 +112,12 @@ class RecordingNetwork(VirtualNetwork[Packet]):
         self.kinds.setdefault((sender, target, kind_of(text)), []).append(text)
 
     def find(self, event: ScheduleEvent) -> tuple[str, int, memoryview] | None:
-        """Find the (text, age, frame) that the event refers to; None if there is none."""
+        """Find the frame that a recorded `deliver` event stands for, among those sent during the
+        replay.
+
+        Return its text, its age (how many frames of its kind were sent after it) and its bytes, or
+        None if there is no such frame.
+        """
         said = self.said.get((event.peer, event.node), {})
         kind = self.kinds.get((event.peer, event.node, kind_of(event.message)), [])
         text, age = event.message, event.age

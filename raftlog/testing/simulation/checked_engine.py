@@ -1,4 +1,5 @@
-"""The production engine and core, with calls to the checker added."""
+"""Subclasses of the production engine and Raft core that report each step to the simulation's
+invariant checker."""
 
 from __future__ import annotations
 
@@ -15,7 +16,8 @@ from raftlog.types import Entry, EntryKind, HardState, ReplicaId, SnapshotMeta
 
 
 class WatchedNode(Node):
-    """A core that reports every input and decision to the checker."""
+    """A Raft state machine that reports every input and every Ready to the simulation's invariant
+    checker."""
 
     __slots__ = ("watcher",)
 
@@ -65,14 +67,15 @@ class WatchedNode(Node):
         self.watcher.observed()
 
     def snapshot_taken(self, meta: SnapshotMeta) -> None:
-        """Like `Node.snapshot_taken`, and informs the checker."""
+        """Tell the Raft core that a snapshot was saved, and record that in the trace and in the
+        simulation's model of the disk."""
         self.watcher.note("snapshot", meta.position.index)
         self.watcher.directory.compacted(meta)
         super().snapshot_taken(meta)
 
     def set_covered(self, covered: bool, now_us: int) -> None:
-        """Note in the trace whether the leader's broker-wide heartbeat now stands in for this
-        group's, and pass that to the core."""
+        """Tell the Raft core whether one heartbeat between the two brokers now replaces this
+        group's own heartbeats, and note that in the trace."""
         self.watcher.note("covered" if covered else "uncovered")
         self.watcher.home.cluster.probes["covered by its leader's heartbeat"] += covered
         super().set_covered(covered, now_us)
@@ -97,7 +100,8 @@ def _raise_bad_message(group: int, sender: ReplicaId, fault: PeerFault) -> None:
 
 
 class WatchedEngine(Engine):
-    """An engine whose groups belong to `SimReplica`s."""
+    """The production Raft engine, extended so that the simulation checks its replicas' invariants
+    when they start and after each flush."""
 
     node_type = WatchedNode
 
@@ -110,8 +114,8 @@ class WatchedEngine(Engine):
         timing: Timing | None = None,
         joined_after: int | None = None,
     ) -> Group:
-        """Check a replica's recovered log and hard state against the model, and then add its group
-        to the engine."""
+        """Add a Raft group to the engine, after checking its recovered log and hard state against
+        the simulation's model of what the disk must hold."""
         replica: Any = app
         self.on_bad_message = _raise_bad_message
         replica.recovered(log, hard_state)

@@ -13,7 +13,7 @@ Pair = tuple[int, int]
 
 
 class _Connection:
-    """A connection between two incarnations."""
+    """A simulated connection between two nodes, which lasts only until either process restarts."""
 
     __slots__ = ("ends", "epoch")
 

@@ -1,4 +1,5 @@
-"""What the nodes and groups of a run share: options, time, network, trace and probes."""
+"""Holds what the nodes and Raft groups of one simulation share: options, time, network, the trace
+of events, and the counters of rare code paths."""
 
 from __future__ import annotations
 
@@ -15,8 +16,8 @@ Packet = tuple[int, memoryview]
 
 
 class Environment:
-    """What all nodes and Raft groups of a simulated run share: options, time, network, trace and
-    probes."""
+    """The state that all nodes and Raft groups of one simulation share: options, time, network, the
+    trace of events, and the counters of rare code paths."""
 
     def __init__(
         self,

@@ -49,7 +49,8 @@ class SimGroup:
         self.cluster.note(node, word if self.id == 1 else f"{word}/{self.id}", *details)
 
     def open_to_clients(self) -> None:
-        """Start the clients. Each group but the first has only one slow client."""
+        """Start this Raft group's simulated clients. Group 1 gets the configured load; any other
+        group gets one slow client, so that it is idle between requests."""
         options = self.options
         count = options.clients if self.id == 1 else 1
         think_us = options.clients * SECOND_US // options.writes_per_s
@@ -85,8 +86,8 @@ class SimGroup:
             client.stopped = True
 
     def serves(self) -> None:
-        """Start a client whose writes the healed group must accept. `served` then tells whether it
-        has."""
+        """Start a client that only writes, to test that the Raft group accepts writes again after
+        all faults have ended. `served` then tells whether it has."""
         self._before = self._written
         think_us = self.options.timing.heartbeat_us
         random = Random(f"prober/{self.options.seed}/{self.id}")
@@ -94,7 +95,8 @@ class SimGroup:
 
     @property
     def served(self) -> bool:
-        """True if a write was acknowledged since `serves`."""
+        """Whether the Raft group has acknowledged a write since `serves` started the final test
+        client."""
         return self._written > self._before
 
     @property

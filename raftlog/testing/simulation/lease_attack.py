@@ -25,16 +25,17 @@ from raftlog.testing.simulation.workload import SimOperation, command
 from raftlog.types import Role
 
 STEP_US = 500
-"""At this interval the attack checks whether it can take its next step, and repeats its
-campaigns."""
+"""At this interval the fault that tests leader leases checks whether it can take its next step, and
+makes a follower campaign again."""
 LINK_US = (50, 200)
-"""During the attack, the delay of a fast link is within this range."""
+"""While the fault that tests leader leases runs, packets are delayed by a time in this range. Those
+to the old leader may be delayed further."""
 ROUND_TRIP_US = 5_000
 """Time to request a vote, make it durable and answer it, unless disks are slow."""
 
 IN_TIME = "leader elected within a round trip after a lease"
-"""This probe counts the elections that came soon enough to reveal a lease that is slightly too
-long."""
+"""This names the coverage counter for elections that followed the end of the old leader's lease so
+closely that they would reveal a lease that is slightly too long."""
 
 After = Callable[[int, Callable[[], None]], None]
 
@@ -51,15 +52,17 @@ class LeaseAttack:
         self._after = after
         self._leader: SimReplica | None = None
         self.undisturbed = False
-        """True while no other fault may start: a restart or a repair would end the attack."""
+        """While this is true, the nemesis starts no other fault, because a restart or a repaired
+        link would spoil the test of the leader's lease."""
         self._term = 0
         self._end_us = self._lease_us = self._late_us = 0
         self._elected: SimReplica | None = None
         self._write: SimOperation | None = None
 
     def begin(self) -> None:
-        """Start an attack on the current leader by skewing clocks and links. Do nothing if one is
-        running, or there is no running leader."""
+        """Start an attempt to make the current leader serve a stale read from its lease, by skewing
+        clocks and link delays. Do nothing if an attempt is under way, or there is no running
+        leader."""
         leader = self._group.leader()
         if self._leader is not None or leader is None or leader.process.paused:
             return
@@ -190,7 +193,8 @@ class LeaseAttack:
         return leader.process.now_us() < leader.node.lease_until_us
 
     def _failed(self, leader: SimReplica) -> bool:
-        """End the attack and return True if the old leader is gone or the time is over."""
+        """Return whether the attempt to provoke a stale read has to be given up, and end it if so:
+        the old leader no longer leads or is paused, or the time limit has passed."""
         leads = leader.leads and leader.node.term == self._term and not leader.process.paused
         if leads and self._group.reactor.now_us() < self._end_us:
             return False

@@ -159,7 +159,8 @@ class SimNemesis:
         self._after(self._duration(4_000_000), node.empty_disk)
 
     def _bit_rot(self) -> None:
-        """Corrupt a disk, at most once per run, so that an intact majority is left."""
+        """Corrupt one node's data, on its disk or as an entry that cannot be applied. This happens
+        at most once per simulation, so that an intact majority is left."""
         if self._rotting is not None:
             return
         node = self._someone()
@@ -218,8 +219,8 @@ class SimNemesis:
         self._lease_attack.begin()
 
     def _bridge(self) -> None:
-        """Split the cluster into halves that only one node connects (the smallest majority
-        ring)."""
+        """Partition the cluster into two halves, with one node that can still reach both (Jepsen's
+        bridge)."""
         nodes = list(self._cluster.by_node)
         self._random.shuffle(nodes)
         middle = (len(nodes) - 1) // 2

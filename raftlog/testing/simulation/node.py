@@ -62,7 +62,7 @@ class SimNode:
 
     @property
     def full(self) -> bool:
-        """Return whether the disk's free space is below the reserve, so that the node refuses new
+        """Return whether the disk has less than KEPT_FREE_BYTES free, so that the node refuses new
         entries."""
         disk = self.disk
         return disk.capacity_bytes is not None and disk.free_bytes() < KEPT_FREE_BYTES
@@ -176,7 +176,8 @@ class SimNode:
             cluster.probes["process killed, page cache kept"] += 1
 
     def note_log(self) -> None:
-        """Add the rare events of the current process's write-ahead log to the run's probes."""
+        """Count the rare events in this process's write-ahead log, such as recycled segments, for
+        the simulation's coverage statistics."""
         wal, probes = self.engine.wal.statistics(), self.cluster.probes
         probes["log part recycled"] += max(0, wal.rolls - wal.parts)
         probes["no spare for lack of space"] += bool(wal.spare_failed)
@@ -196,7 +197,8 @@ class SimNode:
                 probes["crash with unsynced entries"] += 1
 
     def point(self) -> None:
-        """Count a step of the engine, and raise SimulatedCrash if a crash was planned for it."""
+        """Mark a point in the engine's work at which the process can crash. Raise SimulatedCrash if
+        the countdown to a planned crash (`crash_in`) ends here."""
         if self.crash_in:
             self.crash_in -= 1
             if not self.crash_in:
@@ -311,7 +313,8 @@ class RaftWorld(Environment):
     process_type = SimProcess
     node_type = SimNode
     replica_type = SimReplica
-    """`raftlog.testing.shrinking` overrides these classes to record and replay runs."""
+    """The simulation creates its processes, nodes and replicas from these classes.
+    `raftlog.testing.shrinking` substitutes its own, to record and replay runs."""
 
     def __init__(
         self,

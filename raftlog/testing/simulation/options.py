@@ -39,12 +39,12 @@ FAULTS = (
 """Any seed may draw these kinds of faults, whatever its other options are."""
 
 BIT_ROT = "bit_rot"
-"""This fault loses a replica for good, so it is only used with an intact majority and fixed
-members."""
+"""This fault corrupts a node's data. That loses a replica for good, so it is only used if an intact
+majority remains and the members do not change."""
 
 SIEGE = "siege"
-"""This fault attacks leases, and is only used with lease reads
-(`raftlog.testing.simulation.lease_attack`)."""
+"""This fault tries to make a deposed leader serve a stale read from its lease
+(`raftlog.testing.simulation.lease_attack`). It is only used with lease reads."""
 
 ALL_FAULTS = (*FAULTS, BIT_ROT, SIEGE)
 
@@ -101,8 +101,9 @@ class SimOptions:
     part_bytes: int = 16_384
     """Segment size of the write-ahead log; small, so that segments are recycled all the time."""
     coalesce_after_us: int = -1
-    """Node n calls `Engine.coalesce_commits` n times this long after each start, so that old and
-    new behaviour meet as in an upgrade. With -1 no node calls it."""
+    """This staggers the moment at which nodes begin to send commit indexes in the heartbeat between
+    brokers (`Engine.coalesce_commits`), as in a rolling upgrade. Node n begins n times this long
+    after each start; with -1 none does."""
 
     @staticmethod
     def draw(seed: int, *, seconds: float = 10) -> SimOptions:

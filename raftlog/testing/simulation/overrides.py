@@ -21,8 +21,8 @@ NAMES = tuple(item.name for item in fields(SimOptions) if item.name not in _ELSE
 NONE = "none"
 """`--faults none` runs without faults."""
 PLAIN = "plain"
-"""If this word comes first in `--quality` or `--timing`, the fields that are not listed get their
-defaults instead of the drawn values."""
+"""If this word comes first in `--quality` (of network links) or `--timing`, the fields that are not
+listed get their defaults, instead of the random values chosen by the seed."""
 
 
 def count(text: str) -> int:
@@ -97,7 +97,8 @@ def _example(value: Any) -> str:
 
 
 def _text(drawn: Any, value: Any) -> str:
-    """The argument text for `value`; empty if it is equal to the drawn one."""
+    """Format an option's `value` for the command line. Return "" if it equals `drawn`, the value
+    that the seed chooses anyway."""
     if drawn == value:
         return ""
     if type(value) is tuple:

@@ -1,7 +1,9 @@
-"""Rare code paths that a sweep of seeds must take, because otherwise it does not test them.
+"""Lists the rare code paths that a simulation over many seeds must reach, because otherwise it does
+not test them.
 
-A probe is counted where its path runs (`InvariantChecker.probes`). The probes listed here must be
-above zero after many seeds. Code that handles a new kind of failure gets a probe.
+A *probe* is a named counter that is incremented where its path runs (`InvariantChecker.probes`).
+The probes listed here must be above zero after many seeds. Code that handles a new kind of failure
+gets a probe.
 """
 
 from __future__ import annotations
@@ -11,7 +13,8 @@ from collections import Counter
 from raftlog.testing.simulation.lease_attack import IN_TIME
 
 SWEEP_SEEDS = 150
-"""A sweep of this many seeds, of ten virtual seconds each, must reach every expected probe."""
+"""Simulating this many seeds, for ten virtual seconds each, must reach every rare code path in
+`EXPECTED`."""
 
 EXPECTED = (
     "change refused: ChangeRefused",
@@ -53,5 +56,6 @@ EXPECTED = (
 
 
 def missing(probes: Counter[str]) -> list[str]:
-    """Return the names of the rare code paths that a sweep should have taken, and did not."""
+    """Return the names of the expected rare code paths that no simulated seed has reached,
+    according to the counters in `probes`."""
     return [path for path in EXPECTED if not probes[path]]

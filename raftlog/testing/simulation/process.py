@@ -37,7 +37,8 @@ class SimProcess(VirtualProcess):
         self._soon: list[Callback] = []
 
     def call_soon(self, callback: Callback) -> None:
-        """Run `callback` at the end of the pass, after those deferred earlier."""
+        """Run `callback` once the simulated event loop has handled its current batch of events,
+        after the callbacks deferred earlier."""
         self._soon.append(callback)
         if self.pass_us and len(self._soon) == 1:
             wait_us = int(self.random.random() * self.pass_us)

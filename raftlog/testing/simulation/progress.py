@@ -1,7 +1,8 @@
-"""Saves the progress of a sweep in a file, so that it can be interrupted and continued.
+"""Saves the progress of a simulation over many seeds in a file, so that it can be interrupted and
+continued.
 
 The file is one JSON object, replaced atomically. It also has the totals, so that the final report
-covers all seeds and not only those of the last run.
+covers all seeds and not only those since the last interruption.
 """
 
 from __future__ import annotations
@@ -25,8 +26,9 @@ class SweepProgress:
     after more seeds."""
 
     def __init__(self, path: Path, sweep: dict[str, Any]) -> None:
-        """Load the file if it exists. `sweep` identifies the sweep by JSON values, and
-        Misconfigured is raised if the file belongs to another."""
+        """Load the saved progress from `path` if it exists. `sweep` has JSON values that identify
+        this simulation over many seeds; Misconfigured is raised if the file was saved with other
+        values."""
         self._path = path
         self._sweep = sweep
         self.summary = Summary()

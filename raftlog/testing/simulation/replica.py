@@ -20,17 +20,19 @@ from raftlog.testing.simulation.workload import OperationHistory
 from raftlog.types import Entry, EntryKind, HardState, ReplicaId, Role, SnapshotMeta
 
 Answer = Callable[[str, int], None]
-"""Receives the result of an operation: answer(outcome, base), see `workload.SimOperation`."""
+"""A callback that receives a client operation's outcome ("ok", "fail" or "info", as in Jepsen), and
+the offset that it wrote or the list length that it read."""
 NEVER = 1 << 62
 
 
 class ApplicationError(Exception):
-    """The nemesis injects this error while an entry is applied, where an application must not raise
-    any."""
+    """An exception that the nemesis makes the state machine raise while it applies an entry, to
+    simulate a bug in the application."""
 
 
 class Home(Protocol):
-    """What a replica needs of its `SimGroup`."""
+    """The interface through which a simulated replica uses its Raft group (`SimGroup`): the
+    options, the invariant checker and the trace."""
 
     id: int
     cluster: Environment
@@ -44,7 +46,8 @@ class Home(Protocol):
 
 
 class Host(Protocol):
-    """What a replica needs of its `SimNode`."""
+    """The interface through which a simulated replica uses the node that it runs on (`SimNode`):
+    its process, its engine and the state of its disk."""
 
     id: ReplicaId
     incarnation: int
@@ -60,7 +63,8 @@ class Host(Protocol):
 
 
 class SimReplica(MachineReplica[int]):
-    """One incarnation of a replica, which implements the checker's `CheckedReplica`."""
+    """A replica of a simulated Raft group, from one start of its node to the next crash. It reports
+    each step to the invariant checker."""
 
     def __init__(self, home: Home, host: Host) -> None:
         self.machine: SimMachine
@@ -132,7 +136,8 @@ class SimReplica(MachineReplica[int]):
         answer("ok" if outcome is Outcome.DONE else "info", entry.base)
 
     def ask(self, answer: Answer) -> bool:
-        """Read the list's length by ReadIndex; False if this replica refuses."""
+        """Start a linearizable read of the length of the replicated list, and pass the result to
+        `answer`. Return False if the replica is offline."""
         now_us = self.process.now_us()
 
         def on_done(outcome: Outcome) -> None:
@@ -166,7 +171,8 @@ class SimReplica(MachineReplica[int]):
     # ---------------------------------------------------------------------------- the checker
 
     def recovered(self, log: SegmentLog, hard_state: HardState) -> None:
-        """Check the recovered log and hard state against the model."""
+        """Check the log and hard state that a restart has recovered against the simulation's model
+        of what the disk must hold."""
         image = Image(log.snapshot())
         image.entries = log.read(image.meta.position.index + 1, log.last().index + 1, 1 << 40)
         image.hard_state = hard_state
@@ -183,8 +189,8 @@ class SimReplica(MachineReplica[int]):
         self._checker.observed(self)
 
     def decided(self, ready: Ready) -> None:
-        """Check a Ready before the engine carries it out, and record its writes in the model of the
-        directory."""
+        """Check a Ready (the Raft core's output) before the engine carries it out, and record its
+        writes in the simulation's model of what the disk must hold."""
         self._decided = True
         self.note("ready", ready)
         checker, directory = self._checker, self.directory
@@ -231,16 +237,19 @@ class SimReplica(MachineReplica[int]):
         self._checker.applied(self)
 
     def offline(self, reason: str) -> None:
-        """Like `MachineReplica.offline`, and checks that the disk was damaged."""
+        """Take the replica out of service, and fail the simulation unless its disk was damaged on
+        purpose."""
         super().offline(reason)
         self.home.went_offline(self, reason)
 
     def read_snapshot(self, cursor: int, max_bytes: int) -> tuple[SnapshotMeta, bytes, bool]:
-        """Like `MachineReplica.read_snapshot`, in chunks of the size in the options."""
+        """Read a chunk of the snapshot for a follower, limited to the simulation's
+        `chunk_bytes`."""
         return super().read_snapshot(cursor, min(max_bytes, self.home.options.chunk_bytes))
 
     def receive_snapshot(self, meta: SnapshotMeta) -> SnapshotSink:
-        """Like `MachineReplica.receive_snapshot`, and counts interrupted snapshots."""
+        """Begin to receive a leader's snapshot. If that interrupts an earlier transfer, count it
+        for the simulation's coverage statistics."""
         if self.group.sink is not None:
             self._probes["snapshot interrupted"] += 1
         return super().receive_snapshot(meta)

@@ -19,13 +19,15 @@ from raftlog.testing.simulation.machine import OPERATION
 
 @dataclass(slots=True)
 class SimOperation:
-    """One write or read, from its invocation to the end of the run."""
+    """A simulated client's append to the replicated list, or read of its length, with the
+    outcome."""
 
     id: int
     span: int
-    """The operation appends this many items to the list. It is 0 for a read."""
+    """The operation appends this many items to the replicated list. It is 0 for a read."""
     floor: int
-    """The list was at least this long when the operation began."""
+    """Completed operations had shown the replicated list to be at least this long when this one
+    began. A linearizable result cannot be lower."""
     outcome: str = "running"
     end: int = 0
     """After a successful write this is the offset that follows it; after a successful read, the
@@ -38,7 +40,8 @@ class OperationHistory:
     def __init__(self) -> None:
         self.operations: dict[int, SimOperation] = {}
         self.longest = 0
-        """The longest length of the list that any operation has seen."""
+        """This is the greatest length of the replicated list that any completed operation has
+        seen."""
         self.counts: Counter[str] = Counter()
 
     def invoke(self, span: int) -> SimOperation:
@@ -67,10 +70,10 @@ class OperationHistory:
         self.longest = max(self.longest, operation.end)
 
     def judge(self, final: Sequence[int], *, whole: bool = True) -> None:
-        """Check that the final list has every acknowledged write, and no failed, repeated or
-        unknown one.
+        """Check that `final`, the replicated list at the end, has every acknowledged write, and
+        none that failed, is repeated or was never sent.
 
-        Unless the list is `whole`, it may still grow, so writes beyond its end are not required.
+        If `whole` is false, the list may still grow, so writes beyond its end are not required.
         """
         found = Counter(final)
         for number, count in found.items():
