@@ -93,7 +93,8 @@ WITH_INITIAL: Final = ("register", "cas-register", "multi-register")
 
 
 def check_model(workload: str, model: str | None) -> None:
-    """Raise ValueError if the workload checks more than the consistency model promises."""
+    """Raise ValueError if the workload's checker requires stronger guarantees than the consistency
+    model `model` gives, and so would report allowed behaviour as an anomaly."""
     if model is None or MODELS[model] == MODELS[STRICT]:
         return
     name = ALIASES.get(workload, workload)
@@ -134,9 +135,11 @@ class _Judged:
 def save(
     store: Path, path: Path, found: Completed, options: AnalysisOptions, verdict: Verdict
 ) -> Path:
-    """Store the results and the report like those of a run, and return the report's path.
+    """Save the verdict on a history file and an HTML report in a new directory under `store`, as
+    for a test run, and return the report's path.
 
-    The history stays at its `path`, and `latest` remains the latest run.
+    The history file at `path` is not copied, and the link `store/latest` still points to the latest
+    real run.
     """
     from jepsen import runs  # imports all systems, which takes a second
 

@@ -24,7 +24,8 @@ TIME_LIMIT_S: Final = 60.0
 
 
 class Attempt(NamedTuple):
-    """One attempt to detect the mutant of a trial, beginning with this seed."""
+    """One attempt to detect a deliberate bug. `trial` names the bug and the workload and faults
+    that should expose it, and `seed` is the first random seed to try."""
 
     trial: Trial
     seed: int
@@ -42,7 +43,8 @@ class Caught(NamedTuple):
 
 
 class MatrixRow(NamedTuple):
-    """The summary of all attempts at one trial, with the median of their `Caught.after`."""
+    """The summary of all attempts to detect one deliberate bug with one workload and set of faults.
+    `median` is the median number of seeds (simulated) or seconds (live) until detection."""
 
     trial: Trial
     median: float
@@ -64,7 +66,8 @@ def matrix(trials: Sequence[Trial], times: int, store: Path) -> Iterator[MatrixR
 
 
 def row(trial: Trial, found: Sequence[Caught]) -> MatrixRow:
-    """Summarize all attempts at a trial."""
+    """Summarize the attempts to detect one deliberate bug: the median number of seeds or seconds
+    that they needed, and the anomalies that exposed the bug."""
     names = Counter(name for caught in found for name in caught.by)
     return MatrixRow(
         trial, median_low([c.after for c in found]), [n for n, _ in names.most_common()]
@@ -72,8 +75,10 @@ def row(trial: Trial, found: Sequence[Caught]) -> MatrixRow:
 
 
 def make(attempt: Attempt) -> Caught:
-    """Try to detect the trial's mutant. A simulated trial patches quorate in this process for
-    good."""
+    """Run quorate with a deliberate bug, and return how soon the suite detected it.
+
+    A simulated attempt patches the bug into the calling process, and never removes it.
+    """
     return _run(attempt) if attempt.trial.level == "live" else _simulate(attempt)
 
 

@@ -54,8 +54,8 @@ NO_FAULT: Final = doubts.NO_FAULT
 NO_EFFECT: Final = doubts.NO_EFFECT
 NO_EFFECT_SEEN: Final = doubts.NO_EFFECT_SEEN
 ADMINISTRATION: Final = "administration"
-"""This figure counts, by kind, the simulated operators' requests that were accepted and had work to
-do."""
+"""Under this key, a simulation's statistics (`Verdict.figures`) count the administrative requests
+of each kind that the cluster accepted and that had something to do."""
 LEFT_BEHIND: Final = "left behind"
 OF_THE_RUN: Final = (
     LEFT_BEHIND,
@@ -69,7 +69,8 @@ OF_THE_RUN: Final = (
     TIERING,
     ADMINISTRATION,
 )
-"""Only the run itself can observe these figures, so a later check copies them from its results."""
+"""These keys of a run's statistics (`Verdict.figures`) cannot be derived from its history. When a
+stored history is checked again, their values are copied from the stored results."""
 log = logging.getLogger(__name__)
 
 
@@ -165,7 +166,8 @@ def _mismatch(system: str, workload: str) -> str:
 
 
 def directory_in(store: Path, name: str, *, is_latest: bool = True) -> Path:
-    """Create the directory of a new run below `name`."""
+    """Create and return the directory `store/name/TIME` for a new run, and point the link
+    `store/name/latest` to it. With `is_latest`, `store/latest` points to it too."""
     parent = store / name.replace(":", ".")
     directory = parent / datetime.now(UTC).strftime("%Y%m%dT%H%M%S.%f")
     directory.mkdir(parents=True)
@@ -228,7 +230,8 @@ def _refusal(adapter: type[System], fault: str) -> str:
 
 
 def _doubt_faults(verdict: Verdict, faults: Sequence[str]) -> None:
-    """Make the verdict unknown if its figures show that the faults have tested too little."""
+    """Mark the verdict as unknown if the faults have tested too little, for example because none
+    was injected or none had an effect."""
     figures = verdict.figures
     effects = {row["had_effect"] for row in figures.get(evidence.EFFECTS, ())}
     if faults and set(faults) <= set(figures.get(doubts.NOT_INJECTABLE, ())):
@@ -284,10 +287,11 @@ def injectable(
 def _run(
     options: RunOptions, directory: Path, links: Links, watch: Watch
 ) -> tuple[dict[str, str], dict[str, Any], list[int]]:
-    """Start the system, run the workload, and stop the system.
+    """Start the system, run the workload, and stop the system. Return three things:
 
-    Return the faults that could not be injected, with the reasons; the figures on the effects of
-    the other faults and on tiering; and the node that each client process used.
+    - the faults that could not be injected, with the reasons;
+    - statistics on the effects of the other faults, and on tiered storage;
+    - the node that each client process used.
     """
     workload = WORKLOADS[options.workload]()
     adapter = adapter_of(options.system, options.system_options)
@@ -335,8 +339,8 @@ def judge(history: Iterable[Op], workload: str, model: str | None = None) -> Ver
 
 
 def add_stored(verdict: Verdict, results: dict[str, Any]) -> None:
-    """Add to a fresh verdict the figures and doubts from the stored results that no history
-    shows."""
+    """Complete the verdict from checking a stored history again with what only the original run
+    could observe: its statistics in `results`, and its reasons for calling the outcome unknown."""
     if not results["ended"]:
         verdict.doubt(CUT)
         return

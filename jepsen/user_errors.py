@@ -20,7 +20,8 @@ from jepsen.workloads.results import ResultShape
 from jepsen.workloads.workload import Workload
 
 TRACEBACK: Final = "error.txt"
-"""The file in a run's directory that has the traceback."""
+"""If a user's adapter or workload raises an exception, the traceback is saved under this name in
+the directory of the test run."""
 PAGE: Final = "docs/jepsen/adapters.md#results"
 
 

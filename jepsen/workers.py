@@ -34,14 +34,14 @@ class Awaited:
         self.has_writes = False
 
     def is_write(self, f: str, value: Any) -> bool:
-        """Return whether an operation counts as a write. While no write is known, every operation
-        does."""
+        """Return whether the operation `f` with this value counts as a write. If the workload
+        declares no write operations and none has been seen yet, every operation counts."""
         is_known = self.has_writes or (self._expects is not UNDECLARED and self._expects.writes)
         return bool(self._expects.written(f, value)) or not is_known
 
     def may_be_last(self, f: str, value: Any) -> bool:
-        """Return whether a client may stop after this operation: it is a write, and not just
-        setup."""
+        """Return whether a success of this operation shows that the system accepts writes again, so
+        that the client may stop. Reads and setup operations do not show that."""
         is_setup = f in self._expects.setup and self._expects is not UNDECLARED
         return self.is_write(f, value) and not is_setup
 
@@ -59,10 +59,11 @@ class Awaited:
             self._failed.add(op.f)
 
     def is_over(self) -> bool:
-        """Return whether the system has shown that it is back.
+        """Return whether the system has proved that it works again after the last heal.
 
-        That needs a success after the heal for each expected key, for each of the workload's
-        `needs`, and for each kind of read or write that has ever failed.
+        Since the heal, a write to each expected key must have succeeded, and so must each kind of
+        read or write that has ever failed. Each condition in the workload's `Expects.needs` must
+        have been met too.
         """
         return not self._keys and not self._needs and self._failed <= self._back
 

@@ -20,7 +20,8 @@ class Unknown(Exception):
 
 
 class Unsuitable(Exception):
-    """The run is not possible: a program is missing, or the system does not support it."""
+    """The test cannot be run, for example because a program is missing, or because the system does
+    not support what was requested."""
 
 
 class Client(Protocol):

@@ -1,4 +1,5 @@
-"""Clients of a delay topic and its target. `jepsen.checkers.delays` describes the operations."""
+"""Clients that write to a delay topic, which holds records until they are due, and read the target
+topic to which it then delivers them. `jepsen.checkers.delays` describes the operations."""
 
 from __future__ import annotations
 
@@ -53,27 +54,31 @@ delays."""
 TIMEOUT_S: Final = 1.0
 WAIT_MS: Final = 50
 OPEN_S: Final = 0.03
-"""How long a transaction stays open after its write: records may become due meanwhile."""
+"""A transaction stays open for this many seconds after its write, so that some of its delayed
+records become due before it ends."""
 TRANSACTION_MS: Final = 2000
 _VERSIONS: Final = VERSIONS | {ApiKey.PRODUCE: 12, ApiKey.INIT_PRODUCER_ID: 4, ApiKey.END_TXN: 5}
-"""With these versions, partitions need not be added to a transaction, and each transaction has its
-own producer epoch."""
+"""The client uses these versions of Kafka's APIs. With them, a transaction needs no
+AddPartitionsToTxn request, and each transaction has its own producer epoch."""
 _RETRY: Final = RetryPolicy(TIMEOUT_S, 0.02, frozenset([ErrorCode.CONCURRENT_TRANSACTIONS]))
-"""A batch that may have been written is never retried. If its producer had expired meanwhile, the
-delay topic would hold it twice, and would rightly deliver it twice."""
+"""This policy retries only CONCURRENT_TRANSACTIONS, never a batch that may have been written. If
+the producer's state had expired before such a retry, the broker would store and deliver the batch
+twice, through no bug of its own."""
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 _NO_PRODUCER: Final = (-1, -1)
 
 
 async def create_topics(client: Client, replicas: int) -> None:
-    """Create the target and the delay topic, unless they exist."""
+    """Create the workload's delay topic, and the target topic to which it delivers due records,
+    unless they exist."""
     for name, configs in CONFIGS.items():
         await topics.create(client, name, PARTITIONS, replicas, configs, exist_ok=True)
 
 
 class DelayClient:
-    """An `AsyncClient` that writes to a delay topic, and reads its target with
-    `read_uncommitted`."""
+    """An `AsyncClient` that writes records to a delay topic, which holds them until they are
+    due. It reads them, with `read_uncommitted`, from the target topic to which they are then
+    delivered."""
 
     def __init__(
         self, network: Network, brokers: Sequence[Address], replicas: int, transactional_id: str
@@ -135,7 +140,8 @@ class DelayClient:
             self._transactional = got.producer_id, got.producer_epoch
 
     async def _write(self, key: int, producer: str, wanted: list[Any]) -> list[int]:
-        """Write a batch to the delay topic. Return its first offset, the client's time and the
+        """Write a batch of delayed records to partition `key` of the delay topic. Return the
+        batch's first offset, and the time of the write by the client's clock and by the
         leader's."""
         if producer == PLAIN:
             return await self._produce(key, wanted, _NO_PRODUCER, -1)

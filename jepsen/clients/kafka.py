@@ -29,15 +29,15 @@ SEND_S: Final = 5.0
 POLL_S: Final = 0.1
 POLLED_MAX: Final = 500
 NAME: Final = "jepsen"
-"""The names of topics and consumer groups begin with this, unless the cluster has other users
-too."""
+"""This is the default prefix of the names of the test's topics and consumer groups. A run on a
+cluster that others use too gets another prefix."""
 ONCE: Final = {"acks": 1, "enable.idempotence": False, "retries": 0}
 """With these settings, a producer waits only for the leader's acknowledgement, and never
 retries."""
 PARTITIONS: Final = 2
 """Partitions per topic: keys 0 and 1 are the partitions of the first topic."""
 REPLICAS_MAX: Final = 7
-"""quorate allows no more replicas of a partition."""
+"""This is the highest replication factor that quorate allows."""
 _NEVER_SENT: Final = frozenset(
     [KafkaError._PURGE_QUEUE, KafkaError.MSG_SIZE_TOO_LARGE, KafkaError._QUEUE_FULL]
 )
@@ -173,7 +173,8 @@ class KafkaClient:
         return [*moved, polled, *sent]
 
     def _commit(self) -> None:
-        """Commit, so that the next owner of the keys continues after the polled records."""
+        """Commit the consumer's offsets if it is in a consumer group, so that the partitions' next
+        owner continues after the polled records. Errors are ignored."""
         if self._member:
             with suppress(KafkaException):  # the next owner then reads them again
                 self._consumer.commit()
@@ -218,7 +219,9 @@ class KafkaClient:
         return keys
 
     def _subscribe(self, keys: list[int]) -> list[int]:
-        """Subscribe to the keys' topics. Members commit, and the next owner continues there."""
+        """Join the consumer group with a subscription to the topics of these keys (each key stands
+        for a partition). From then on the client commits offsets, where a partition's next owner
+        continues."""
         topics = sorted({place(key, self._name)[0] for key in keys})
         self._consumer.unassign()
         self._consumer.subscribe(
@@ -231,8 +234,9 @@ class KafkaClient:
         self._moved += [key_at(each.topic, each.partition) for each in places]
 
     def _poll(self) -> list[Any]:
-        """Poll the available records. A `rebalance` in the result separates those before and after
-        it."""
+        """Poll the available records, and return them as `["poll", records]` steps for the history.
+        If the group rebalances meanwhile, a `["rebalance", keys]` step separates the records polled
+        before and after."""
         found: list[Any] = []
         records: dict[int, list[list[int]]] = {}
         for number in range(POLLED_MAX):

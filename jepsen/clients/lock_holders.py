@@ -37,7 +37,8 @@ first."""
 TTL_S: Final = 2
 WAIT_S: Final = 1.0
 WORK_S: Final = 0.25
-"""Each use takes this long, so that many holds outlast their lease's time-to-live."""
+"""Each `use` operation of a lock's holder takes this many seconds, so that a lock is often held for
+longer than its lease's time-to-live, and must be renewed."""
 
 
 class Holder(NamedTuple):
@@ -51,7 +52,8 @@ class Holder(NamedTuple):
 Hold = Callable[[str, float], AbstractContextManager[Holder]]
 """Acquires the named lock within the given seconds, for a block. It raises Failed or StoreError."""
 Opener = Callable[[Any], Any]
-"""Opens the store by calling `open` or `connect` of the API module that it is given."""
+"""A function that gets one of the key-value store's Python API modules (for trio, asyncio or
+threads), and opens the store with that module's `open` or `connect`."""
 
 
 def connected(api: str, addresses: Sequence[str], ttl: int) -> AbstractContextManager[Hold]:
@@ -63,8 +65,11 @@ def connected(api: str, addresses: Sequence[str], ttl: int) -> AbstractContextMa
 
 
 def opened(api: str, opener: Opener, ttl: int) -> AbstractContextManager[Hold]:
-    """Start a lock holder on the store that `opener` opens, so the holder can be a member
-    itself."""
+    """Return a context manager that opens the key-value store with `opener`, and yields a function
+    to acquire locks through `api` (`trio`, `asyncio` or `threads`).
+
+    `opener` may connect to remote members, or run a member of the store in this process.
+    """
     return {"trio": _trio, "asyncio": _asyncio, "threads": _threads}[api](opener, ttl)
 
 
@@ -173,10 +178,11 @@ def _command(addresses: str, ttl: int) -> Iterator[Hold]:
 
 @contextmanager
 def _in_script(command: Sequence[str], name: str, wait_s: float) -> Iterator[Holder]:
-    """Hold a lock with `quorate meta lock`, which runs a shell script.
+    """Hold a lock during a `with` block by running a shell script under the command
+    `quorate meta lock`.
 
-    The script's child stands for the protected work. It ignores SIGTERM and echoes its input, so an
-    echo proves that the work is still running.
+    The script starts `cat` as a stand-in for the work that the lock protects. That process ignores
+    SIGTERM and echoes its input, so an echo proves that the work is still running.
     """
     script = "(trap '' TERM; echo $QUORATE_LOCK_TOKEN; exec cat); exit"
     pipe, words = subprocess.PIPE, [*command, PREFIX + name, "sh", "-c", script]
@@ -205,8 +211,9 @@ def _read(pipe: IO[bytes] | None, limit_s: float) -> bytes:
 
 
 class HolderClient:
-    """A `Client` for the workload `lock` that drives one lock holder from `connected` or
-    `opened`."""
+    """A `Client` that executes the operations of the workload `lock` (acquire, use, release)
+    through one of the key-value store's lock APIs. `connected` or `opened` creates its
+    `program`."""
 
     def __init__(self, program: AbstractContextManager[Hold]) -> None:
         self._running, self._holding = ExitStack(), ExitStack()

@@ -22,8 +22,9 @@ from partitions.errors import ErrorCode
 
 PROTOCOL: Final = "jepsen"
 WAKE_S: Final = 6.0
-"""OffsetFetch waits this many seconds longer: a resumed coordinator may not know yet that it was
-replaced."""
+"""An OffsetFetch request gets this many seconds in addition to the usual timeout. A coordinator
+that has just resumed from a pause may not know yet that it was replaced, and needs time to find
+out."""
 SESSION_MS: Final = 6_000
 REBALANCE_MS: Final = 2_000
 """A member that has not rejoined after this time is removed."""
@@ -79,7 +80,8 @@ class WorkloadMember:
 
     @contextmanager
     def _speaking_as(self, member: str) -> Iterator[None]:
-        """Enclose a request with this member id, and forget the id if it is unknown or fenced."""
+        """Wrap a request that is sent with the member id `member`. If the coordinator rejects the
+        id as unknown or fenced, forget it, so that the next join gets a new one."""
         try:
             yield
         except ClientError as error:

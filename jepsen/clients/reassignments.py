@@ -73,8 +73,8 @@ async def is_complete(client: Client, nodes: Sequence[int]) -> bool:
 
 
 async def drain(client: Client, node: int | None, nodes: Collection[int]) -> None:
-    """Make one quorate broker give up its leaderships, and stop draining all others (all, with
-    None)."""
+    """Configure the quorate broker `node` to give up its leaderships, and allow all other `nodes`
+    to lead again. With None, all brokers may lead again."""
     changes = {str(each): {DRAINS: str(each == node).lower()} for each in nodes}
     await configs.alter(client, configs.ConfigOwnerType.BROKER, changes)
 

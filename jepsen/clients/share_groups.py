@@ -70,10 +70,11 @@ class ShareClient:
         compacted: bool = False,
         dead_letter_topic: str = DEAD_LETTER_TOPIC,
     ) -> None:
-        """`member` is an id that no other client has.
+        """Create a consumer of the share group, whose member id `member` no other client may have.
 
-        If the topic is `compacted`, batches also get records that compaction removes, and acquiring
-        an offset without a record raises PhantomRecords.
+        Set `compacted` if the topic is compacted. The client then adds filler records to its
+        batches for compaction to remove, and raises PhantomRecords if it acquires an offset that
+        has no record.
         """
         self._compacted = compacted
         self._group = group
@@ -109,7 +110,8 @@ class ShareClient:
         return value
 
     async def _subscribe(self, keys: list[int]) -> list[int]:
-        """Create the group if there is none, so that it begins with the first records."""
+        """Configure the share group to start at the earliest offsets and to use the dead-letter
+        topic, and create the group if it does not exist."""
         name, topics = self._group.name, sorted({self._group.partitions[key][0] for key in keys})
         try:
             with closing(self._group.client()) as client:

@@ -83,8 +83,8 @@ class TransactionClient(KafkaClient):
             raise Unknown(f"{reason}, then {error}") from error
 
     def _commit(self) -> None:
-        """Add the consumer's positions to the transaction, if it is a member of a consumer
-        group."""
+        """If the consumer is in a consumer group, add its current offsets to the open transaction,
+        so that they are committed with it."""
         if self._member:
             places = self._consumer.position(self._consumer.assignment())
             done = [place for place in places if place.offset >= 0]

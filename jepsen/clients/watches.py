@@ -16,7 +16,8 @@ from jepsen.clients.client import Failed
 PREFIX: Final = "watched/"
 WAIT_S: Final = 0.2
 QUIET: Final = 25
-"""Reconnect after this many watches without events: the node may be unreachable."""
+"""The client opens a new watch stream after this many `watch` operations in a row without an event,
+since its node may be unreachable."""
 EVENTS_MAX: Final = 10_000
 
 Event = tuple[int, str, int]
@@ -41,7 +42,8 @@ class Watching(Protocol):
 
 
 class Changing(Protocol):
-    """A connection to one node of a store with watches, which an adapter implements.
+    """A connection to one node of a key-value store, through which a client writes keys and watches
+    them. A system's adapter implements it.
 
     The methods may raise Failed or Unknown, and must return soon.
     """
@@ -93,13 +95,15 @@ class WatchClient:
 
 
 class _Listener:
-    """Receives events in its own thread."""
+    """Receives the events of one watch on a key-value store in a background thread, and queues them
+    for the client."""
 
     def __init__(self, watching: Watching) -> None:
         self._watching = watching
         self._came: Queue[Event | Failed] = Queue(EVENTS_MAX)
         self._kept: list[Event] = []
-        """Received events wait here until their revision is known to be complete."""
+        """Received events wait here until all events of their revision are known to have
+        arrived."""
         self._thread = Thread(target=self._listen, daemon=True)
         self._thread.start()
 
@@ -111,7 +115,8 @@ class _Listener:
             self._came.put(error)
 
     def hear(self) -> tuple[int, list[Event]]:
-        """Return the last complete revision, and the new events up to it. Raise Failed if the watch
+        """Wait briefly for events. Return the latest revision whose events have all arrived, and
+        the events up to that revision that were not returned before. Raise Failed if the watch has
         ended."""
         with suppress(Empty):
             self._take(self._came.get(timeout=WAIT_S))

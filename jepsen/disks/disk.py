@@ -34,16 +34,17 @@ class NodeDisk:
         self._flags = map_flags(directory / "flags")
 
     def set(self, flag: int, value: int) -> None:
-        """Set a fault flag. The node need not be running."""
+        """Turn a disk fault on or off, by setting its byte (`ERROR`, `FULL` or `SLOW`) in the
+        memory shared with the node. The node need not be running."""
         self._flags[MET + flag], self._flags[flag] = 0, value
 
     def was_met(self, flag: int) -> bool:
-        """Return whether a file operation of the node has run into the fault since its flag was
-        set."""
+        """Return whether the disk fault `flag` (`ERROR`, `FULL` or `SLOW`) has affected any file
+        operation of the node since it was last set."""
         return bool(self._flags[MET + flag])
 
     def heal(self) -> None:
-        """Clear all flags. Lost data stays lost."""
+        """End all faults of this disk (full, slow or failing). Data that was lost stays lost."""
         self._flags[:] = bytes(COUNT)
 
     def lose_power(self, random: Random, *, everything: bool = False) -> int:

@@ -24,13 +24,15 @@ class Disks:
         self.erased = Counter[int]()
         """How often each node has lost all its files."""
         self.rotten: int | None = None
-        """The only node whose files may be damaged. It never loses power: after a power loss,
-        damage may look like a torn write (`raftlog.disk`), and go undetected."""
+        """The only node whose files may get flipped bits or be truncated, or None. This node is
+        exempt from power loss, after which the damage could pass for a torn write and go undetected
+        (see `raftlog.disk`)."""
 
     def prepare(self, *, rot: bool = False) -> str:
-        """Prepare disks that can fail; with `rot`, also select a node for damage.
+        """Give each node a disk into which faults can be injected. With `rot`, also choose the one
+        node whose files may be corrupted.
 
-        Returns the reason if disk faults are impossible.
+        Return the reason if disk faults are impossible, and else "".
         """
         if not self._reason and not self._disks:
             self._disks = {node: self._new(str(node)) for node in self._nodes}
@@ -45,8 +47,8 @@ class Disks:
         return self._disks[node]
 
     def arguments(self, node: int) -> list[str]:
-        """Return the arguments that start a node under `jepsen.mutants` with its failing disk, if
-        any."""
+        """Return the `--disk` argument for `python -m jepsen.mutants`, which starts the node on a
+        disk that can fail. The list is empty if no disk faults were prepared."""
         return [f"--disk={self._disks[node].directory}"] if self._disks else []
 
     def erase(self, node: int) -> None:
@@ -57,6 +59,6 @@ class Disks:
             self._disks[node].forget_unsynced()
 
     def heal(self) -> None:
-        """Clear all flags. Lost data stays lost."""
+        """End the faults of all disks (full, slow or failing). Data that was lost stays lost."""
         for disk in self._disks.values():
             disk.heal()

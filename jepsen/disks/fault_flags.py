@@ -11,10 +11,11 @@ ERROR: Final = 0
 FULL: Final = 1
 """While the byte at this index is 1, the disk is full: files cannot grow."""
 SLOW: Final = 2
-"""The byte at this index delays each sync and each read from the disk, in hundredths of a
-second."""
+"""The byte at this index of the shared memory holds the delay of each sync and each read from the
+disk, in hundredths of a second."""
 MET: Final = 3
-"""The node sets the byte at `MET + flag` when a file operation has run into that fault."""
+"""The bytes from this index on report back to the test: the node sets the byte at `MET + flag` when
+the fault `flag` (`ERROR`, `FULL` or `SLOW`) has affected one of its file operations."""
 COUNT: Final = 6
 
 

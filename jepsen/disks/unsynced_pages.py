@@ -19,7 +19,8 @@ _HEAD: Final = Struct("<QQH")
 
 
 class UndoRecord(NamedTuple):
-    """The content that a page had before its first change since the latest sync began."""
+    """The content that a page of a file had before its first change since the latest sync began. A
+    simulated power loss uses it to revert the page."""
 
     size: int
     """The size of the file in bytes, before the change."""
@@ -67,7 +68,8 @@ class UndoLog:
         return os.fstat(self._undo_log).st_size
 
     def end_sync(self, begun: int) -> None:
-        """Drop the entries from before the sync began, since their changes are durable now."""
+        """Note that a sync has finished: drop the undo records of the changes made before it began,
+        which a power loss can no longer revert. `begun` is the result of `begin_sync`."""
         later = os.pread(self._undo_log, os.fstat(self._undo_log).st_size - begun, begun)
         os.ftruncate(self._undo_log, 0)
         if later:

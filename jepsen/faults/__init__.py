@@ -97,9 +97,10 @@ def prepare(name: str, system: System) -> str:
 def new_fault(
     name: str, random: Random, faults: Mapping[str, type[Fault]] = MappingProxyType(FAULTS)
 ) -> Fault:
-    """Create a fault. With a variant, like `partition:ring`, it affects the leader if possible.
+    """Create the fault with this name, such as `kill` or `partition:ring`.
 
-    Raises ValueError if the fault or the variant does not exist.
+    If the name selects a variant after a colon, the fault targets the cluster's leader where
+    possible. Raise ValueError if the fault or the variant does not exist.
     """
     kind, _, variant = name.partition(":")
     if kind not in faults:

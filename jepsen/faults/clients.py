@@ -22,7 +22,8 @@ class ClientKill(Fault):
         return "" if system.separate_clients else NOT_SEPARATE
 
     def begin(self, system: System) -> list[int]:
-        """Hit a random subset of the running clients, and return their process ids."""
+        """Kill or pause a random subset of the running client processes, and return their process
+        ids."""
         clients = [client for client in system.client_processes if client.is_running]
         system.client_processes[:] = clients
         chosen = self.random.sample(

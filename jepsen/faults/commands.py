@@ -1,4 +1,5 @@
-"""A fault that the system's adapter, or a command of its user, injects."""
+"""The fault `command`, which the suite does not implement itself: it calls a method of the system's
+adapter, which may run a shell command that the user has supplied."""
 
 from __future__ import annotations
 

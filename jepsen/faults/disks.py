@@ -16,7 +16,9 @@ from jepsen.systems.system import System
 SLOW_MAX: Final = 50
 """A slow disk delays each sync by at most this many hundredths of a second."""
 STALL_S: Final = 0.3
-"""Before a power loss, each slowdown lasts this many seconds: less than the slowest sync takes."""
+"""Before a power loss, a node's syncs are slowed in two steps, first slightly and then to a second
+each. Each step lasts this many seconds, so the last syncs are still unfinished when the power
+fails."""
 
 
 class DiskFullFault(NodeFault):
@@ -84,7 +86,8 @@ class PowerFault(DiskFullFault):
             self._evidence = Evidence(True, f"unsynced pages at the power loss: {pages}")
 
     def observe(self, system: System) -> None:
-        """Do nothing, since `inject` has already recorded the evidence."""
+        """Do nothing: whether the power loss had an effect was already recorded when it was
+        injected."""
 
     def halted(self) -> Collection[int]:
         return self._nodes

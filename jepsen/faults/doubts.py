@@ -8,10 +8,12 @@ from typing import Final
 
 NOT_INJECTABLE: Final = "not injectable"
 UNTESTED: Final = "untested"
-"""This figure of a verdict lists what kept the faults from testing the system. No history shows
-it."""
+"""Under this key, a run's statistics (`Verdict.figures`) list the reasons why its faults did not
+really test the system. They are stored because they cannot be derived from the recorded
+operations."""
 LEADERS: Final = "leaders"
-"""A verdict has this figure if no leader was seen to change during the run."""
+"""A run's statistics (`Verdict.figures`) have a remark under this key if no leader was seen to
+change during the run."""
 
 _LONGER: Final = "raise --time-limit, or inject each fault in turn with --each 15"
 NO_FAULT: Final = "none of the requested faults is supported"
@@ -33,13 +35,14 @@ UNKNOWN_LEADERS: Final = f"the adapter names no leader, so no failover was seen:
 
 
 def never_ran(faults: Sequence[str]) -> str:
-    """Word the doubt about requested faults that never ran, which only `--fail-fast` can cause."""
+    """Return the message for a run that is inconclusive because these requested faults were never
+    injected. Only `--fail-fast` can cause that."""
     return f"{', '.join(faults)} never ran: run again without --fail-fast"
 
 
 def stopped_nothing(fault: str) -> str:
-    """Word the doubt about a `kill` or `pause` that never had an effect, and so misses the
-    nodes."""
+    """Return the message for a run that is inconclusive because its `kill` or `pause` fault never
+    stopped a node. The adapter then probably signals the wrong processes."""
     return (
         f"{fault} never stopped a node: let command() stay in the foreground, or override the "
         f"adapter's {fault}() and process_state()"

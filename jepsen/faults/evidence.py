@@ -1,4 +1,5 @@
-"""Decides whether an injected fault had an effect, and turns that into figures of the verdict."""
+"""Decides whether an injected fault had an effect, and summarizes that for the results of the test
+run."""
 
 from __future__ import annotations
 
@@ -10,9 +11,11 @@ from jepsen.hosts.process_tree import State
 from jepsen.systems.system import System
 
 EFFECTS: Final = "effects"
-"""This figure of a verdict has a row for each injected fault."""
+"""Under this key, a run's statistics (`Verdict.figures`) have a table with a row for each injected
+fault, which says whether it had an effect."""
 NO_EFFECT: Final = "no effect"
-"""This figure of a verdict has a sentence for each injected fault that had no effect."""
+"""Under this key, a run's statistics (`Verdict.figures`) have a sentence for each injected fault
+that had no effect."""
 SUMMARY: Final = "faults"
 
 States = Mapping[int, State | None]
@@ -30,14 +33,15 @@ UNCHECKED: Final = Evidence(None, "the system does not tell")
 
 
 def row(fault: str, targets: Any, began_ns: int, evidence: Evidence) -> dict[str, Any]:
-    """Build the row of the figure `EFFECTS` for one injected fault."""
+    """Build one injected fault's row for the table of effects in a run's results: its name, its
+    targets, its start in seconds, and whether it had an effect."""
     at_s = round(began_ns / 1e9, 3)
     return {"fault": fault, "targets": targets, "at_s": at_s, **evidence._asdict()}
 
 
 def figures(rows: Sequence[Mapping[str, Any]]) -> dict[str, Any]:
-    """Build a verdict's figures from the faults' rows: a summary, the rows, and the ineffective
-    faults."""
+    """Turn the rows that say whether each fault had an effect into entries for a run's statistics
+    (`Verdict.figures`): a summary, the rows themselves, and a list of the faults without effect."""
     if not rows:
         return {}
     found = [each["had_effect"] for each in rows]
@@ -59,7 +63,11 @@ def named(nodes: Iterable[int]) -> str:
 
 
 def on_nodes(hit: Sequence[int], seen: str, otherwise: str) -> Evidence:
-    """Report an effect if any node was `hit`. In the text `seen`, `{}` stands for those nodes."""
+    """Return evidence that a fault had an effect if `hit` lists any node, and else that it had
+    none.
+
+    The description is `seen`, with the nodes in place of `{}`, or else `otherwise`.
+    """
     return Evidence(True, seen.format(named(hit))) if hit else Evidence(False, otherwise)
 
 
@@ -100,9 +108,11 @@ def of_both(one: Evidence, other: Evidence) -> Evidence:
 
 
 def despite_writes(evidence: Evidence, writes: int) -> Evidence:
-    """Overrule the evidence if clients completed writes while all nodes should have been halted.
+    """Return "no effect" instead of `evidence` if clients completed any `writes` while a fault
+    should have kept all nodes from running.
 
-    A node may be more than the processes that the operating system shows for it.
+    Such writes show that the fault killed or paused only some of the processes that really serve
+    the clients.
     """
     if not writes:
         return evidence

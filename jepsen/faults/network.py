@@ -62,12 +62,16 @@ SHAPES: Final[dict[str, Callable[[Sequence[int]], list[Link]]]] = {
     "unplugged": lambda nodes: between(nodes[:1], [*nodes[1:], CLIENT]),
     "all": lambda nodes: between(nodes, nodes),
 }
-"""Each shape selects links, given the nodes in random order. The first node may have a special
-role."""
+"""Maps the name of each network partition's shape to a function that lists the links to disturb.
+
+The function gets the nodes in random order. Shapes that single out one node, for example to isolate
+it, take the first.
+"""
 
 
 OF_CLIENTS: Final = ("clients", "unplugged")
-"""These entries of `SHAPES` include links between a node and the clients."""
+"""These shapes of a network partition (keys of `SHAPES`) also disturb links between a node and the
+clients, not only links between nodes."""
 HITS: Final[dict[Effect, str]] = {
     "cut": "stopped",
     "slow": "delayed",
@@ -77,8 +81,8 @@ HITS: Final[dict[Effect, str]] = {
 
 
 class TrafficEffect:
-    """Counts the packets that an effect hits on some links after its creation, as evidence of a
-    fault."""
+    """Measures whether a network fault has touched any traffic: it counts the packets that are
+    stopped, delayed, dropped or reordered on the given links after this object is created."""
 
     def __init__(self, system: System, effect: Effect, links: Sequence[Link]) -> None:
         self._hits = partial(system.links.hits, effect, links)

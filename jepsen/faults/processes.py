@@ -15,8 +15,8 @@ from jepsen.links.links import Effect
 from jepsen.systems.system import System
 
 ALONE_S: Final = 0.3
-"""A frozen node runs cut off for this many seconds: too short to notice that its peers are
-silent."""
+"""In the fault `Freeze`, a resumed node stays cut off from its peers for this many seconds. That is
+too short for it to notice their silence, so it still answers clients from its old state."""
 
 
 class NodeFault(Fault):
@@ -89,8 +89,8 @@ class PauseKillFault(PauseFault):
 
 
 class Isolation(NodeFault):
-    """The base of faults that cut some nodes off from the others, and act on them just before the
-    heal."""
+    """The base class of faults that cut some nodes off from the others, and then do something more
+    to those nodes, such as killing them, just before the links are restored."""
 
     effect: ClassVar[Effect] = "cut"
 
@@ -119,8 +119,8 @@ class Isolation(NodeFault):
         raise NotImplementedError
 
     def evidence(self, system: System) -> Evidence:
-        """Combine the evidence of the nodes and the links. If all nodes were hit, no link was
-        cut."""
+        """Return whether the fault had an effect both on the nodes' processes and on their network
+        traffic. If it targeted all nodes, no link was cut, and only the processes count."""
         if self._traffic is None:
             return self._evidence
         return of_both(self._evidence, self._traffic.evidence())
@@ -134,9 +134,10 @@ class PartitionKill(Isolation):
 
 
 class Freeze(Isolation, PauseFault):
-    """Nodes are paused, and at first resume without contact to the others, like a migrated VM.
+    """A fault that pauses nodes, and then resumes them briefly while they are still cut off from
+    their peers, as may happen to a migrated virtual machine.
 
-    They do not know yet that others have been elected, and continue to answer clients.
+    A resumed leader does not know yet that it has been replaced, and continues to answer clients.
     """
 
     def inject(self, system: System, nodes: list[int]) -> None:

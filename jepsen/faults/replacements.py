@@ -21,8 +21,8 @@ class Replace(Fault):
         return system.no_replacements
 
     def begin(self, system: System) -> Any:
-        """Replace one node. Return it in a list, followed by the reason if it has to wait until the
-        heal."""
+        """Replace one node by a new, empty one, and return `[node]`. If the request fails, return
+        `[node, reason]`; the replacement is then retried when the faults are healed."""
         node = system.disks.rotten  # the others must keep their data
         if node is None:
             node = shuffled(system, self.random, leader_first=False)[0]

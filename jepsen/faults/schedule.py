@@ -23,8 +23,9 @@ ALONE_S: Final = 4.0
 """A requested fault that the random schedule has left out runs alone for this many seconds."""
 LEADER_CUT_OFF: Final = "partition:one"
 FAILOVERS: Final = 3
-"""The leader is cut off for this many failover times: the others have to elect, and then to take
-writes that conflict with those of the former leader."""
+"""The failover test cuts the leader off for this multiple of the time that the system needs to
+replace a leader. The other nodes must have time to elect a new one, and then to accept writes that
+conflict with the old leader's."""
 
 
 class Fault:
@@ -53,7 +54,8 @@ class Fault:
         raise NotImplementedError
 
     def change(self, system: System) -> None:
-        """Continue a fault that has several steps."""
+        """Take the next step of a fault that changes while it lasts, such as flapping links. This
+        is called every `changes_s` seconds."""
 
     def observe(self, system: System) -> None:
         """Collect evidence of the effect, just before this fault and the simultaneous ones end."""
@@ -68,7 +70,8 @@ class Fault:
         return self._evidence
 
     def halted(self) -> Collection[int]:
-        """Return the nodes that cannot do anything between `begin` and `observe`."""
+        """Return the nodes that this fault keeps from running at all (killed or paused), from its
+        start until just before it is healed."""
         return ()
 
 
@@ -105,8 +108,8 @@ def failover(failover_s: float) -> FaultSet:
 
 
 def each_alone(names: Sequence[str]) -> Iterator[FaultSet]:
-    """Schedule each of these faults once and alone, because the random schedule has left them
-    out."""
+    """Return a schedule that injects each of the named faults once, one at a time. A run uses it
+    for requested faults that its random schedule has left out."""
     return (FaultSet(CALM_S[0], [name], ALONE_S) for name in names)
 
 

@@ -22,8 +22,8 @@ class TransferFault(Fault):
         return system.no_transfers
 
     def begin(self, system: System) -> Any:
-        """Ask the leader to hand over. Return it in a list, followed by the reason if the request
-        failed."""
+        """Ask the leading node to transfer its leaderships to other nodes. Return `[node]`, or
+        `[node, reason]` if the request failed."""
         self._evidence = UNCHECKED
         self._asked: dict[Hashable, int] = {}
         """Maps each partition whose leadership should have moved to its former leader."""

@@ -52,9 +52,10 @@ def described(fault: str, whom: Any) -> str:
 
 
 def of_row(faults: str, whom: str) -> str:
-    """Describe in words the simultaneous faults in a row of the figure `availability`.
+    """Describe simultaneous faults in words, for one row of a report's table of availability.
 
-    The row has their names, and their targets, joined by commas.
+    `faults` has the faults' names and `whom` their targets as Python literals, both separated by
+    commas. If they cannot be parsed, return `whom` unchanged.
     """
     with suppress(ValueError, SyntaxError, TypeError, RecursionError, MemoryError):
         pairs = zip(faults.split(", "), literal_eval(f"[{whom}]"), strict=True)
@@ -81,8 +82,8 @@ def _described(fault: str, whom: Any) -> str | None:
 
 
 def _sides(shape: str, nodes: Sequence[int]) -> tuple[str, str, str]:
-    """Describe both ends of the links that a shape of `network.SHAPES` selects, and add a
-    remark."""
+    """Describe a network partition of this shape in three phrases: the nodes on one side, the nodes
+    on the other side, and an optional remark such as `, with node 1 as a bridge`."""
     first, others, half = _nodes(nodes[:1]), _listed(nodes[1:]), len(nodes) // 2 + 1
     minority = GROUPS["minority"](len(nodes))
     link = first, _listed(nodes[1:2]), ""

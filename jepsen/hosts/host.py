@@ -78,7 +78,8 @@ class Host(Protocol):
         """Delete a directory."""
 
     def close(self) -> None:
-        """Release the machine. This is called once, after the node has stopped."""
+        """Release what the test holds on the node's machine. This is called once, after the node
+        has stopped."""
 
 
 class LocalProcess:

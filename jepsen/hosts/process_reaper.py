@@ -1,4 +1,5 @@
-"""Kills the nodes of a run that was killed itself."""
+"""Runs a helper process that kills the nodes under test if the test process dies without stopping
+them."""
 
 from __future__ import annotations
 
@@ -35,7 +36,8 @@ class Reaper:
 
     def __init__(self, base: int = 0) -> None:
         self._base = base or (1 + secrets.randbits(29)) << 32
-        """A node's marker (see `process_tree`) is this number plus the id of its first process."""
+        """Each node's processes are tagged with a number, by which orphans can be found (see
+        `process_tree`). The tag is this base plus the id of the node's first process."""
         kill = [sys.executable, "-I", process_tree.__file__, str(self._base)]
         self._process = subprocess.Popen(
             ["/bin/sh", "-c", _REAPER, "sh", *kill],

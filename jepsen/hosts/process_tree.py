@@ -26,12 +26,13 @@ from typing import Final, Literal, NamedTuple
 
 State = Literal["running", "paused", "down"]
 MARKER: Final = '{ ulimit -S -w "$mark" || ulimit -S -x "$mark"; } 2>/dev/null'
-"""This shell code sets the marker on a shell and all that it starts. dash and bash name the limit
-by different letters."""
+"""This shell code tags a shell and all its descendants with the number `$mark`, by setting it as
+their resource limit on file locks. dash and bash use different `ulimit` options for that limit."""
 SIGNAL_S: Final = 5.0
 """How long to wait for the effect of a signal."""
 BRIEF_STOP_S: Final = 0.5
-"""Processes of other users never stop, and must not delay a SIGTERM for long."""
+"""Before SIGTERM is sent, a node's processes get at most this many seconds to stop on SIGSTOP. The
+wait is short because processes of other users cannot be signalled, and so never stop."""
 POLL_S: Final = 0.005
 _STILL: Final = frozenset("TtDZ")
 """A process in one of these states makes no progress: it is stopped (T, t), is a zombie (Z), or
@@ -42,8 +43,9 @@ _marking: Final = threading.Lock()
 
 @contextmanager
 def marking(marker: int) -> Iterator[None]:
-    """Set the marker on the processes that are started in the block, as `MARKER` does in a
-    shell."""
+    """Tag the processes that are started inside the `with` block with the number `marker`, so that
+    they can be found later. The tag is their inherited resource limit on file locks, and is only
+    set on Linux."""
     with _marking, ExitStack() as stack:
         if sys.platform == "linux":
             before = resource.getrlimit(_RLIMIT_LOCKS)
@@ -130,8 +132,8 @@ class ProcessTree:
         self._included: set[int] = set()
 
     def include(self, *pids: int) -> None:
-        """Count these processes as part of the tree while they run, even without its group and
-        marker."""
+        """Count these processes as part of the node's process tree while they run, even if they
+        have neither its process group nor its tag (an inherited resource limit)."""
         self._included.update(pids)
 
     def _members(self) -> dict[int, str]:

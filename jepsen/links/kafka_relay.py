@@ -107,7 +107,8 @@ class _Open(NamedTuple):
     """A request that the client has not got a response to yet."""
 
     answer: bytes | None = None
-    """The relay's own error response, which waits until all earlier requests are answered."""
+    """The error response that the relay has made up for this request, if any. It is sent only after
+    the responses to all earlier requests of the connection."""
     is_lost: bool = False
 
 

@@ -14,8 +14,8 @@ class Kind(NamedTuple):
     missing: Callable[[], str | None]
     """Returns the reason if this machine cannot have such links, else None."""
     lacks: Callable[[], Mapping[Effect, str]]
-    """Returns the effects that this kind of links cannot have, with reasons, without creating
-    links."""
+    """This function returns the network faults (such as `loss`) that this implementation of links
+    cannot inject, each with the reason. It creates no links."""
     between: Callable[[int], AbstractContextManager[Links]]
     """Creates links between this many nodes, as a context manager."""
 
@@ -24,7 +24,8 @@ KINDS: Final = {
     namespaces.Switch.kind: Kind(namespaces.missing, namespaces.lacks, namespaces.open_switch),
     proxies.Proxies.kind: Kind(proxies.missing, proxies.lacks, proxies.open_proxies),
 }
-"""By default, a run uses the kind that supports most of its faults. A tie goes to the first one."""
+"""The ways to inject network faults on one machine, by name: network namespaces and TCP proxies. By
+default, a run uses the one that supports most of its faults, or the first in a tie."""
 
 
 @contextmanager

@@ -54,9 +54,10 @@ class Links:
         return "127.0.0.1"
 
     def listens(self, node: int) -> str:
-        """Return the address that the node's process binds.
+        """Return the IP address that the node's process binds.
 
-        Behind a proxy, it differs from `address`, but the ports are the same.
+        If the node is behind a proxy, others connect to a different IP address (see `address`),
+        with the same port numbers.
         """
         return self.address(node)
 
@@ -103,8 +104,8 @@ class Links:
         return None
 
     def is_bypassed(self) -> bool:
-        """Return True if it is known that no node has reached another one through the links so
-        far."""
+        """Return True if it is certain that no traffic between nodes has passed through these links
+        so far. Network faults between the nodes then cannot have had any effect."""
         return False
 
     def _all(self, effect: Effect) -> frozenset[Link]:
@@ -112,5 +113,6 @@ class Links:
         return frozenset().union(*met)
 
     def _apply(self) -> None:
-        """Apply `_disturbed`, and return when it is in effect."""
+        """Put the currently requested network faults (`_disturbed`) into force, and return when
+        they are in effect. Subclasses implement this."""
         raise NotImplementedError

@@ -157,14 +157,16 @@ class Switch(Links):
 
 @contextmanager
 def open_switch(hosts: int) -> Iterator[Switch]:
-    """Create a network of this many hosts for a block."""
+    """Create this many network namespaces, connected by a bridge, for the duration of a `with`
+    block."""
     with ExitStack() as stack:
         yield Switch(hosts, stack)
 
 
 @contextmanager
 def _namespace() -> Iterator[int]:
-    """Start a process in a new network namespace. Both end with the block, or with this process."""
+    """Start a process that keeps a new network namespace alive, and yield its id. The process and
+    the namespace end when the `with` block or the calling process does."""
     with subprocess.Popen(
         ["unshare", "--net", "sh", "-c", "echo ready; exec cat >/dev/null"],
         stdin=subprocess.PIPE,

@@ -21,7 +21,8 @@ from raftlog.system import Address
 
 
 def missing() -> str | None:
-    """Returns the reason if this machine cannot have such links, else None."""
+    """Return why this machine cannot route the nodes' traffic through local TCP proxies, or None if
+    it can."""
     if not (_has_aliases() or system.is_own_address("::1")):
         return "loopback has neither all of 127.0.0.0/8 nor ::1"
     if not system.tells_owners():
@@ -99,6 +100,7 @@ class Proxies(Links):
 
 @contextmanager
 def open_proxies(nodes: int) -> Iterator[Proxies]:
-    """Create links between this many nodes for a block."""
+    """Provide links between this many nodes that lead through TCP proxies, for the duration of a
+    `with` block."""
     with ProxyThread() as thread:
         yield Proxies(nodes, thread)

@@ -51,8 +51,8 @@ class Direction:
     def __init__(self) -> None:
         self.delay_s: Delay = NO_DELAY
         self.reorders = False
-        """Whether chunks overtake each other. That needs a relay that splits the data into whole
-        frames."""
+        """Whether later data may overtake earlier data in this direction of the link. That needs a
+        relay that splits the byte stream into whole requests."""
         self.hits = Counter[str]()
         """Counts how often data was held back (`cut`), delayed (`slow`) or overtaken
         (`reorder`)."""
@@ -190,7 +190,9 @@ class Proxy:
         relay: Callable[[], Relay],
         directions: Callable[[Address], Directions],
     ) -> None:
-        """`directions` returns the link of a client, given the client's address."""
+        """Create a proxy from `listen` to the server at `target`. Given a client's address,
+        `directions` returns the state (cut, delayed or reordered) of both directions of that
+        client's link."""
         self._target = target
         self._relay = relay
         self._directions = directions
@@ -200,8 +202,8 @@ class Proxy:
         self.address = listen
 
     async def run(self, task_status: trio.TaskStatus[None]) -> None:
-        """Run the proxy until cancelled. It counts as started once it has checked that the server
-        listens."""
+        """Run the proxy until cancelled. `task_status` is notified after the first check of whether
+        the target server is listening."""
         await self._bind()
         try:
             self._look()
@@ -228,7 +230,8 @@ class Proxy:
             raise
 
     def _look(self) -> None:
-        """Start listening if the server listens."""
+        """Check whether the target server is listening, and if so, start accepting connections for
+        it."""
         if system.is_listening(self._target):
             self._socket.listen(BACKLOG)
             self._accepting = trio.CancelScope()

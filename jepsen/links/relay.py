@@ -10,7 +10,8 @@ from typing import Final, NamedTuple, Protocol
 
 
 class RelayedChunk(NamedTuple):
-    """Data to forward, in order with earlier data in the same direction."""
+    """A piece of data for a proxy to forward, after all earlier data in the same direction of the
+    connection."""
 
     data: bytes
     """The bytes to forward. Empty data closes the connection."""

@@ -57,7 +57,8 @@ class Brokers(Quorate):
         self.request_faults = RequestFaults()
         self.relay = partial(KafkaRelay, self.request_faults)
         self.chosen: int | None = None
-        """The node that faults affect first."""
+        """The broker that the next fault should target. `leader` returns it, because faults prefer
+        the leader."""
 
     def settings(self, node: int) -> dict[str, str | int]:
         copies = min(3, len(self.nodes))
@@ -142,10 +143,10 @@ class FaultInjector:
         self._brokers.request_faults.forget_clients()
 
     def traffic(self, own_client: str) -> tuple[int, list[str]]:
-        """Return how many requests the test's clients sent, and the APIs whose faults none
-        triggered.
+        """Return the number of requests that the test's clients have sent, and the Kafka APIs for
+        which the test planned an error that no request has triggered.
 
-        Requests with the fixture's client id, `own_client`, do not count.
+        Requests with the fixture's own client id, `own_client`, do not count.
         """
         faults = self._brokers.request_faults
         return faults.requests_without(own_client), faults.unmet()
@@ -155,8 +156,8 @@ class FaultInjector:
         return self._story
 
     def note(self, what: str, whom: Any = "", error: Any = None) -> None:
-        """Log a fault or a heal. `LiveNemesis` also announces each with `whom` None, which is
-        ignored."""
+        """Add a line about a fault or a heal to the test's log of faults. Calls with `whom` None,
+        by which the nemesis announces an event in advance, are ignored."""
         if whom is not None:
             text = "healed" if what == HEAL else f"{what} {whom}"
             self._story.append(f"{monotonic() - self._began:6.2f} s  {text}")

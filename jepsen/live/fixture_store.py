@@ -33,7 +33,8 @@ class StoreCluster:
         cut."""
         direct = [system.links.listens_at(node, system.clients[node]) for node in NODES]
         self.client = stack.enter_context(blocking.connect(*direct, timeout=READY_S))
-        """A client for the test's own use, which is never cut off from a member."""
+        """The test can inspect and change the key-value store through this client. It connects
+        directly to the members, so injected network faults never cut it off."""
         self._members = {
             node: stack.enter_context(blocking.connect(address, timeout=READY_S))
             for node, address in zip(NODES, direct, strict=True)
@@ -110,9 +111,11 @@ class StoreCluster:
 
 @contextmanager
 def store_cluster(directory: Path) -> Iterator[StoreCluster]:
-    """Run a new, empty store for a block, with its data and logs in `directory`.
+    """Run a new, empty cluster of quorate's key-value store for the duration of a `with` block,
+    with its data and logs in `directory`.
 
-    Raise Unsuitable if this machine cannot run the proxies between the members.
+    Raise Unsuitable if this machine cannot run the TCP proxies through which network faults are
+    injected.
     """
     if reason := missing():
         raise Unsuitable(reason)

@@ -18,7 +18,9 @@ from jepsen.systems.system import System
 
 
 class FaultWitness(Protocol):
-    """The nemesis's view of a run, whose clients help to show whether a fault had an effect."""
+    """What the nemesis (the fault injector) needs from the running test to find out whether its
+    faults have an effect: the clock, a count of the clients' writes, and a place to record the
+    findings."""
 
     def now_ns(self) -> int:
         """Return the nanoseconds since the beginning of the history."""
@@ -27,8 +29,8 @@ class FaultWitness(Protocol):
         """Return a function that counts the writes which begin after this call, and succeed."""
 
     def saw(self, fault: str, whom: Any, began_ns: int, evidence: Evidence, /) -> None:
-        """Record a fault's evidence after its heal. `fault` includes the variant, if one was
-        selected."""
+        """Record whether a fault had an effect, after it has been healed. `fault` is its name, such
+        as `kill` or `partition:ring`, and `whom` the nodes or links that it targeted."""
 
 
 class LiveNemesis:
@@ -44,11 +46,13 @@ class LiveNemesis:
         witness: FaultWitness | None = None,
         leaders: LeaderChangeWatch | None = None,
     ) -> None:
-        """`note` is called for each fault and each heal, once before and once after it.
+        """Prepare to inject the named `faults` into `system`.
 
-        `recovered` waits after a heal, as further faults would show little of a system that is
-        down. Before the heal and after this wait, `note` also gets the nodes that stopped by
-        themselves. Effects are only checked for a `witness`.
+        - `note` records events. It is called before and after each fault and each heal. It is also
+          told of nodes that have exited by themselves, before a heal and after `recovered`.
+        - `recovered` is awaited after each heal, and should return when the system serves again.
+          More faults would reveal little about a system that is still down.
+        - `witness` is told whether each fault had an effect. Without one, effects are not checked.
         """
         self.in_force: list[str] = []
         self._system = system
@@ -60,7 +64,8 @@ class LiveNemesis:
         self._begun: dict[str, tuple[Any, int]] = {}
         """The targets and the times of the current faults."""
         self._writes: Callable[[], int] = int
-        """Returns how many writes have succeeded since all nodes were halted. `int` returns 0."""
+        """This function returns how many writes have succeeded since faults stopped all nodes. The
+        default, `int`, is simply a function that returns 0."""
 
     async def run(self, fault_sets: Iterable[FaultSet]) -> None:
         """Run the schedule, until it ends or until cancelled."""

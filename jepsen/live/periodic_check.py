@@ -47,7 +47,8 @@ async def check_periodically(directory: Path, found: Callable[[dict[str, int]], 
 
 
 async def _ask(judge: trio.Process) -> dict[str, int] | None:
-    """Request a check. Returns None if the process has ended; it has logged the reason."""
+    """Make the checker process `judge` check the history so far, and return how often it found each
+    anomaly. Return None if that process has exited; it has logged the reason."""
     assert judge.stdin is not None
     assert judge.stdout is not None
     try:

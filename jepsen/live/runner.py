@@ -46,7 +46,8 @@ INVOKED_S: Final = 20.0
 BACK_S: Final = 8.0
 """The maximum time to wait for a system to accept writes before the next fault."""
 NOTICED_NS: Final = 250_000_000
-"""A write that takes this long shows that a fault had an effect, if there is no other evidence."""
+"""A write that takes this many nanoseconds counts as disturbed. For a fault whose effect cannot be
+checked directly, such a write is taken as proof that it had one."""
 WATCH_S: Final = 2.0
 POLL_S: Final = 0.2
 BEFORE_HEAL: Final = "no fault now"
@@ -116,18 +117,20 @@ class LiveRun(RunContext):
         self.stuck = False
         """Whether a client was still unable to write long after the heal."""
         self.effects: list[dict[str, Any]] = []
-        """Each injected fault has a row here that says whether it had an effect
-        (`evidence.row`)."""
+        """This table has a row for each injected fault: its name, targets and time, and whether it
+        had an effect."""
         self.client_nodes: list[int] = []
         """The node that each client process used, indexed by the process number."""
         self._missing = dict.fromkeys(plan.faults if plan.are_named else ())
-        """The faults that the user requested, and that have not been injected properly yet."""
+        """The faults that the user requested by name, and that still have to be injected. A fault
+        stays here if it had no effect because the time limit or another fault got in its way."""
         self._random_until_ns = inf
         """The history's time at which the random faults end. It is infinite while they are not
         running."""
         self._leaders = LeaderChangeWatch(system)
         self._has_failed_over = True
-        """False if a failover was due, and there was no leader to cut off."""
+        """This becomes False if the run was to begin by isolating the leader, to force a failover,
+        but found no leader."""
         self._recent: set[int | str] = set()
         """The client processes that have invoked an operation since the last call of
         `count_writes`."""
@@ -237,8 +240,8 @@ class LiveRun(RunContext):
         return self._nodes[number] in self._ended()
 
     def _ended(self) -> set[int]:
-        """Return the nodes that are down for good after the heal, which has restarted all
-        others."""
+        """Return the nodes that have exited by themselves after the final heal, which nothing will
+        restart. Before that heal, return an empty set."""
         return {node for node, _ in self._system.ended()} if self.healed else set()
 
     def record(self, kind: str, process: int | str, wanted: Invocation, error: Any = None) -> None:
@@ -296,8 +299,8 @@ class LiveRun(RunContext):
         return False
 
     def figures(self) -> dict[str, Any]:
-        """Return the verdict's figures on what the faults achieved, which the history does not
-        show."""
+        """Return statistics and warnings on whether the injected faults had an effect, for
+        `Verdict.figures`. They cannot be derived from the recorded operations."""
         figures, untested = evidence.figures(self.effects), []
         has_peers = len(self._system.nodes) > 1
         if self._missing:
@@ -325,8 +328,11 @@ class LiveRun(RunContext):
         return lambda: self._writes
 
     def saw(self, fault: str, whom: Any, began_ns: int, found: evidence.Evidence, /) -> None:
-        """Record whether a healed fault had an effect. Without other evidence, disturbed clients
-        count."""
+        """Record whether a fault that has just been healed had an effect.
+
+        If the fault itself could not tell (`found`), it counts as effective when clients'
+        operations failed or were slow while it lasted.
+        """
         is_waiting = any(self.now_ns() - each >= NOTICED_NS for each in self._writing.values())
         if found.had_effect is None and (is_waiting or self._noticed_ns >= began_ns):
             found = evidence.Evidence(True, "operations of clients failed or waited")
@@ -351,7 +357,8 @@ class LiveRun(RunContext):
 
 
 class _InThreads:
-    """A blocking client, called in threads. It is created by the first operation."""
+    """Adapts a blocking client to the async test runner, by making its calls in threads. The client
+    is created when the first operation needs it."""
 
     def __init__(self, open_: Callable[[], Client], results: Mapping[str, ResultShape]) -> None:
         self._results = results
@@ -388,8 +395,8 @@ class _InThreads:
         return value if result is None and self._is_echo(f) else result
 
     def _is_echo(self, f: str) -> bool:
-        """Return whether the operation's result only repeats its value, so that a client may return
-        None."""
+        """Return whether the result of the operation named `f` is just a copy of its argument, as
+        for a plain write. A client may then return None instead."""
         return f in self._results and self._results[f].request == self._results[f].example
 
     async def close(self) -> None:

@@ -13,19 +13,21 @@ Level = Literal["simulated", "live"]
 
 
 class Trial(NamedTuple):
-    """One way to detect a mutant: the faults and workload to run, and the anomalies to expect."""
+    """One way to detect a mutant (a deliberate bug): the faults and workload to run, and the
+    anomalies to expect."""
 
     mutant: str
     level: Level
     faults: str
     """For a simulation, the name of a scenario. For a live run, fault names separated by commas."""
     anomalies: str
-    """The consequences of the bug, separated by spaces. Only these count as its detection."""
+    """The names of the anomalies that the deliberate bug should cause, separated by spaces. Only
+    these count as detecting the bug."""
     workload: str = "queue"
     system: str = "quorate"
 
     def caught_by(self, found: Iterable[str]) -> list[str]:
-        """Return the anomalies among `found` that count as a detection of this mutant."""
+        """Return the anomalies among `found` that count as a detection of this deliberate bug."""
         return sorted(set(found).intersection(self.anomalies.split()))
 
 

@@ -97,7 +97,8 @@ class MachineConnection:
         self._thread.start()
 
     def open(self, settings: dict[str, Any]) -> None:
-        """Log in, and start the agent with these arguments."""
+        """Log in to the machine over SSH, and start the agent (the suite's helper program) there
+        with `settings` as its arguments."""
         self._wait(lambda: self._open(settings))
 
     def call(self, name: str, *arguments: Any) -> Any:
@@ -105,7 +106,8 @@ class MachineConnection:
         return self._wait(lambda: self._call(name, arguments, CALL_S))
 
     def check(self) -> None:
-        """Raise Unsuitable if the machine is lost. It does not block."""
+        """Raise Unsuitable if the SSH connection to the machine has been lost. This does not
+        block."""
         if self.lost:
             raise Unsuitable(self.lost)
 

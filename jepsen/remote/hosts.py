@@ -31,8 +31,8 @@ class RemoteHost:
     def __init__(
         self, connection: MachineConnection, node: int, directory: Path, others: Collection[str]
     ) -> None:
-        """`others` names the entries of the run's directory that belong to other nodes, and are not
-        copied."""
+        """Represent the machine of `node`. The run's local `directory` is copied to that machine,
+        except for the entries named in `others`, which belong to other nodes."""
         self.connection = connection
         self.exit_code: int | None = None
         self._node, self._directory, self._others = node, directory, others

@@ -138,14 +138,16 @@ class Machines(Links):
 
 
 def _name(link: Link) -> str:
-    """Return a link's name in the receiver's `Firewall`, or in the sender's if it leads to the
+    """Return the name that firewall rules use for a directed link, such as `from_2`. The receiving
+    node's firewall has these rules, except that the sending node's has those for packets to the
     clients."""
     one, to = link
     return FROM_CLIENTS if one == CLIENT else TO_CLIENTS if to == CLIENT else f"from_{one}"
 
 
 def _rules(node: int, effect: Effect, links: Iterable[Link]) -> list[str]:
-    """List the rules that this node's firewall must activate for an effect on these links."""
+    """Return the names of the rules, such as `cut_from_2`, that this node's firewall must activate
+    to cut these links or to make them lossy (`effect`)."""
     own = [link for link in links if link[1] == node or link == (node, CLIENT)]
     return sorted(f"{effect}_{_name(link)}" for link in own)
 

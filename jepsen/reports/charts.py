@@ -19,7 +19,8 @@ BAND: Final = 16
 LETTER: Final = 6.5
 """A character of a label is about this many pixels wide."""
 DOT: Final = 2
-"""Points in the same square of this size are drawn once."""
+"""A chart is divided into squares of this many pixels a side, and the points that fall into one
+square are drawn as a single dot."""
 FAULT_COLOURS: Final = ("#cf222e", "#8250df", "#0a7d91", "#9a6700", "#57606a")
 GRID: Final = "#eaeef2"
 

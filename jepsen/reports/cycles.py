@@ -29,8 +29,8 @@ BOXES_MAX: Final = 30
 
 
 def draw(example: Mapping[str, Any]) -> Element:
-    """Draw one example from `jepsen.checkers.transactions.explanations`, with differing reads in
-    red."""
+    """Draw the transactions of one anomaly as boxes, with arrows for their dependencies and with
+    reads that disagree in red. `example` comes from `jepsen.checkers.transactions.explanations`."""
     txns = dict(islice(example["transactions"].items(), BOXES_MAX))
     gap = GAP if "edges" in example else GAP // 5
     tops: dict[str, tuple[int, int]] = {}
@@ -64,7 +64,8 @@ def _box(
 
 
 def _fitted(part: TransactionText) -> list[Element | str]:
-    """Shorten a line to fit its box, keeping its highlighted part visible."""
+    """Shorten one line of a transaction's text to the width of its box in the drawing, and keep the
+    highlighted part of the line visible."""
     if not part.marked:
         return [elided(part.before, LETTERS)]
     marked = elided(part.marked, LETTERS // 2)

@@ -13,7 +13,7 @@ class FaultWindow(NamedTuple):
 
     fault: str
     whom: Any
-    """The affected nodes or links; None if the fault never took effect."""
+    """The nodes or links that the fault targeted; None if it never took effect."""
     begun: int
     ended: int
 
@@ -24,7 +24,8 @@ def windows(history: Iterable[Op]) -> list[FaultWindow]:
     found: list[FaultWindow] = []
     open_: list[tuple[str, Any, int]] = []
     begun: dict[str, int] = {}
-    """The start time of each nemesis operation that has only the first of its two lines so far."""
+    """The history has two lines for each fault or heal, one before and one after it is carried out.
+    This maps the name of each one whose second line is still to come to the time of its first."""
     last = 0
     for op in history:
         last = op.time

@@ -17,7 +17,8 @@ from jepsen.reports.anomalies import told
 from metadata.input.text import printable
 
 TABLES: Final = ("availability", "effects")
-"""These figures of a verdict are too long for a test case's output, and are left out."""
+"""These entries of a run's statistics (`Verdict.figures`) are long tables, which are left out of a
+JUnit test case's output."""
 
 
 @dataclass(slots=True)

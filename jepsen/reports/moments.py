@@ -18,8 +18,8 @@ _MENTION: Final = re.compile(r"\bprocess ([^\s,')]+)| at (-?\d+\.\d{6}) s\b")
 
 
 class HistoryMoment(NamedTuple):
-    """A point in a history that an anomaly mentions: a time as `seconds` formats it, and maybe a
-    process."""
+    """A point in a history that an anomaly's description mentions: a time in seconds, as text with
+    six decimals, and the client process if one is named."""
 
     time: str
     process: str | None = None

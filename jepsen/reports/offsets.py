@@ -1,7 +1,7 @@
-"""Plots the offsets of values in a log against the order in which they were sent.
+"""Plots each partition's records, with their offsets against the order in which clients sent them.
 
-Correct values are on a rising line. Values with several offsets, and offsets with several values,
-are red.
+In a correct log, the points form a rising line. A value that was seen at several offsets, or an
+offset that was seen with several values, is red.
 """
 
 from __future__ import annotations
@@ -29,7 +29,8 @@ Points = dict[str, list[tuple[int, int]]]
 
 
 def draw(history: Iterable[Op]) -> list[Element]:
-    """Draw a panel for each log."""
+    """Draw a plot of offsets against the order of sending for each partition in the history, up to
+    LOGS_MAX plots. Partitions with conflicting reads come first."""
     orders = VersionOrders(history)
     found = [(log, points(log, orders.acknowledged)) for log in orders.logs]
     found.sort(key=lambda each: (-len(each[1][CONFLICT]), -len(each[1][UNREAD]), each[0].key))

@@ -36,8 +36,8 @@ def badge(results: Mapping[str, Any]) -> Element:
 
 
 def availability(row: Mapping[str, Any]) -> dict[str, Any]:
-    """Return a row of the figure `availability` for display, with targets and an endless outage in
-    words."""
+    """Format a row of the table that says how long each fault kept writes from succeeding. The
+    fault's targets are put into words, and an outage without an end becomes "until the heal"."""
     longest = row["without_writes_s"]
     return {
         **row,

@@ -96,7 +96,9 @@ class Performance:
         return chart.draw(levels, *marks, *lines, crosses(lost, LOST))
 
     def _quantile(self, chart: TimeChart, up: Scale, part: float) -> Element:
-        """Draw a quantile as a line, because points overlap in long histories. It may have gaps."""
+        """Draw the latency quantile `part` (such as 0.99) of the successful operations over time,
+        as a line. It has gaps where none succeeded. In long histories, the single points overlap
+        too much to show this."""
         took = defaultdict[int, list[int]](list)
         for begun, each in self._of(OK):
             took[self._bin(begun)].append(each)

@@ -21,8 +21,8 @@ from jepsen.reports.performance import LINE, LOST, Performance
 from jepsen.workloads import odd_values
 
 TABLES: Final = ("availability", "effects", "no effect", "untested")
-"""The report's header omits these figures, since they have their own sections or are part of
-another figure."""
+"""The report's header omits these entries of a run's statistics (`Verdict.figures`), because the
+report shows their content elsewhere."""
 _KEY: Final = re.compile(r"key (.*?): ")
 """Matches the start of an anomaly's explanation that is about one key, and captures the key."""
 EFFECTS: Final = {True: "yes", False: "no effect", None: "not checked"}

@@ -21,7 +21,7 @@ AROUND: Final = 20
 ROW: Final = 15
 COLUMN: Final = 200
 TIMES: Final = 76
-"""The width of the time column."""
+"""The width of the timeline drawing's column of timestamps, in pixels."""
 WHOLE: Final = 600
 """The maximum length of a value in a tooltip."""
 RED: Final = "#cf222e"
@@ -96,7 +96,8 @@ def _columns(lines: Sequence[Op]) -> dict[int | str, int]:
             rows[op.process] = begin, len(lines) if op.type == INVOKE else row
     columns: dict[int | str, int] = {}
     taken: list[int] = []
-    """The last row of the process in each column."""
+    """For each column of the drawing, the last row that its current process occupies. After that
+    row, the column is free for another process."""
     for process, (begin, end) in sorted(rows.items(), key=lambda each: each[1][0]):
         position = next(
             (position for position, until in enumerate(taken) if until < begin), len(taken)

@@ -37,9 +37,11 @@ rootLogger.appenderRef.console.ref = console
 
 
 class KafkaSystem(BrokerSystem):
-    """Kafka with its default settings, short locks of share groups, and replicas on all brokers.
+    """Runs Apache Kafka as the system under test, with nearly its default settings.
 
-    The transaction log has fewer partitions: 50 take long to move on a small machine.
+    Share groups have short acquisition locks, and topics have replicas on all brokers. The
+    transaction log has fewer partitions, because the default 50 take long to move on a small
+    machine.
     """
 
     no_transfers = ""

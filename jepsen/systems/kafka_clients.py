@@ -112,8 +112,8 @@ class KafkaClients:
         return protocol.Client(network, addresses, timeout_s=timeout_s)
 
     def remove(self, brokers: Sequence[tuple[str, int]], timeout_s: float = 30) -> list[str]:
-        """Delete these clients' topics and groups. Return a description of each that is left, and
-        why."""
+        """Delete the topics and groups that the workloads' clients have created on the cluster.
+        Return a line, with the reason, for each one that could not be deleted."""
         with closing(self.connect(brokers, timeout_s)) as client:
             try:
                 return run(self._remove(client))

@@ -187,9 +187,11 @@ class KafkaCompatible(BrokerSystem):
 
     @cached_property
     def _unfit_for_share(self) -> str:
-        """The settings that the brokers lack for the workload `share`, or "" if they have all.
+        """A description of the broker settings that the share group workload needs and the cluster
+        lacks, or "" if it has them all.
 
-        Without short acquisition locks and dead letters, records would seem lost.
+        Without short acquisition locks and a dead-letter topic, the workload would report records
+        as lost.
         """
         with closing(self.kafka_clients().connect(self.addresses(1), self.start_timeout_s)) as ask:
             try:
@@ -228,8 +230,8 @@ class KafkaCompatible(BrokerSystem):
         return bool(self.servers) or self._brokers >= len(self.nodes)
 
     def stop(self) -> None:
-        """Remove the run's topics, and stop the nodes that it started. A failed step skips no
-        other."""
+        """Delete the topics that the test created, and stop the nodes that it started. If one of
+        these steps fails, the others still run."""
         # The steps run in reverse order: first the heal, because deleting the topics needs running
         # brokers, and only then are nodes stopped.
         with ExitStack() as steps:
@@ -384,8 +386,8 @@ class KafkaCompatible(BrokerSystem):
             self._do("resume", node)
 
     def own_fault(self, nodes: Collection[int], *, begins: bool) -> None:
-        """Run the user's command `fault`, or else `heal`, for each node, even if one of them
-        fails."""
+        """Run the user's shell command `fault` (if `begins`) or `heal` (if not) once for each node.
+        A failure on one node does not skip the others."""
         with ExitStack() as steps:
             for node in nodes:
                 steps.callback(self._do, "fault" if begins else "heal", node)

@@ -53,8 +53,9 @@ class Processes:
     start_timeout_s = READY_S
     """How long nodes may take to serve after their start; `--start-timeout` sets it."""
     failover_s: float | None = None
-    """How long the nodes take to replace a leader that is cut off. A run with partitions then
-    begins with one that isolates the `leader` for three times as long."""
+    """The number of seconds that the system needs to replace a leader that is cut off. If this is
+    set, a run with network partitions begins by isolating the leader for three times as long, to
+    force a failover."""
 
     @classmethod
     def node_count(cls, asked: int | None) -> int:
@@ -105,8 +106,8 @@ class Processes:
         return "only requests of Kafka's protocol can be reordered"
 
     def _ports(self, relay: Callable[[], Relay] = PassThrough, port: int = 0) -> dict[int, int]:
-        """Pick a free port for each node, or use `port` for all, and publish them through the
-        links."""
+        """Return a port for each node: a free one, or `port` if it is given. Each is registered
+        with the test's network layer, so that network faults apply to it."""
         picked = [port] * len(self.nodes) if port else free_ports.pick(len(self.nodes))
         ports = dict(zip(self.nodes, picked, strict=True))
         for node, each in ports.items():
@@ -122,7 +123,8 @@ class Processes:
         return f"{self.links.address(node)}:{self.clients[node]}"
 
     def for_peers(self, node: int) -> str:
-        """Return the `host:port` at which other nodes reach the node through the links."""
+        """Return the `host:port` that other nodes must use to reach this node, so that network
+        faults apply to their traffic."""
         return f"{self.links.address(node)}:{self.peers[node]}"
 
     def command(self, node: int) -> Sequence[str]:
@@ -223,14 +225,11 @@ class Processes:
             self._running[node].signal(number.name)
 
     def hand_over(self, node: int | None) -> None:
-        """Transfer the node's leaderships to others. A subclass implements this if it clears
-        `no_transfers`."""
+        """Transfer the node's leaderships to other nodes. A subclass that supports this overrides
+        the method, and sets `no_transfers` to ""."""
         raise NotImplementedError
 
     def replace(self, node: int) -> None:
-        # The node's data is only given up if all others have theirs. From then on the node is in
-        # `_lost`, so that `heal` does not restart it with its old files, but retries this
-        # replacement. The files are erased only after the change of members has succeeded.
         # A node is only given up if all nodes have their data. From then on it is in `_lost`, so
         # that `heal` does not restart it with its old files, but retries this replacement. The
         # files are erased only after the change of members has succeeded.
@@ -254,7 +253,7 @@ class Processes:
             raise Failed("another node does not have all data yet")
 
     def start_empty(self, node: int) -> None:
-        """Start a new node, which has no files."""
+        """Start the replacement for a lost node, whose files have been deleted."""
         self._start(node)
 
     def is_complete(self) -> bool:
@@ -271,8 +270,8 @@ class Processes:
         raise NotImplementedError
 
     def reassign(self, random: Random) -> None:
-        """Move some partitions to random nodes. A subclass implements this if it clears
-        `no_reassignments`."""
+        """Move some partitions to random nodes. A subclass that supports this overrides the method,
+        and sets `no_reassignments` to ""."""
         raise NotImplementedError
 
     def heal(self, but: Collection[int] = ()) -> None:

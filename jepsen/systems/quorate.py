@@ -31,8 +31,8 @@ from partitions.client.cluster import describe_quorum
 from raftlog.metrics.parsing import families
 
 JOINS_S: Final = 15.0
-"""A replacement waits this many seconds for the new node to join: the former one's session has to
-expire."""
+"""When a broker is replaced, the suite waits up to this many seconds for the new one to join the
+cluster. It can only join after the old broker's session has expired."""
 TIERED: Final = {"remote.storage.enable": "true", "local.retention.ms": "2000"}
 READ_BYTES: Final = "kafka_server_brokertopicmetrics_remotefetchbytes_total"
 
@@ -143,7 +143,8 @@ class Quorate(QuorateNodes, BrokerSystem):
         )
 
     def change_members(self, node: int) -> None:
-        """Do nothing: the new node takes over the former one's vote once it has the metadata."""
+        """Do nothing: quorate needs no explicit change of members to replace a node. The new broker
+        takes over the old one's place as a voter once it has caught up with the metadata."""
 
     def start_empty(self, node: int) -> None:
         self._replaced.add(node)
@@ -153,7 +154,8 @@ class Quorate(QuorateNodes, BrokerSystem):
         self.repeat(self._fill, JOINS_S)
 
     def _fill(self) -> None:
-        """Replicate the partitions of a new node again. Raises Failed and Unknown."""
+        """If a broker has been replaced by an empty one, reassign all partitions to all brokers, so
+        that the new one gets replicas. Raise Failed or Unknown if the request does not succeed."""
         if self._empty is not None:
             # Once it serves clients, its new directory is registered.
             ask_any([self.address(self._empty)], partial(reassignments.spread, nodes=self.nodes))
@@ -164,8 +166,8 @@ class Quorate(QuorateNodes, BrokerSystem):
         return self._empty is None and all(ask_any([each], look) for each in self.addresses(1))
 
     def reassign(self, random: Random) -> None:
-        """Move partitions, but refuse while a replacement node lacks data that the others must
-        keep."""
+        """Move some partitions to random brokers. Raise Failed while a replaced broker is still
+        catching up, since the other brokers must keep their replicas until then."""
         if self._filling and not self.is_complete():
             raise Failed("a new node does not have all partitions yet")
         self._filling = False

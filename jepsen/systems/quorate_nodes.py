@@ -19,8 +19,9 @@ class QuorateNodes(Processes):
     """Names of deliberate bugs to start the nodes with."""
 
     def quorate(self, node: int, *arguments: str) -> list[str]:
-        """Return the command that runs `quorate` with these arguments, with any mutants or failing
-        disk."""
+        """Return the command line that runs `quorate` with these arguments on a node. If the test
+        uses deliberate bugs or disk faults, the command goes through the wrapper `jepsen.mutants`,
+        which installs them."""
         broken = [*self.disks.arguments(node), *self.mutants]
         if not broken:
             return [*QUORATE, *arguments]

@@ -52,7 +52,12 @@ class StoreLocks(StoreSystem):
 
 
 class EmbeddedHolder:
-    """A client of `jepsen.systems.store_locks_node`, which has a holder for each connection."""
+    """A client for the workload `lock` that has a node of the key-value store take the lock inside
+    its own process.
+
+    It sends each operation over TCP to `jepsen.systems.store_locks_node`, which runs one lock
+    holder for each connection.
+    """
 
     def __init__(self, host: str, port: int) -> None:
         self._address = host, port

@@ -66,7 +66,8 @@ class System(Protocol):
         workload's own."""
 
     def prepare_frames(self) -> str:
-        """Make the links split clients' traffic into requests, so that they can be reordered.
+        """Prepare for the fault that reorders requests: make the proxies between clients and nodes
+        split the byte stream into whole requests.
 
         Call this before `start`. Return the reason if it is impossible, and else "".
         """

@@ -22,8 +22,8 @@ TOPICS: Final = 3
 PARTITIONS_MAX: Final = 6
 RETENTIONS_MS: Final = (10**8, 2 * 10**8, 3 * 10**8)
 LOOKS_MAX: Final = 200
-"""At the end, a process lists the topics at most this often. A broker that is still wrong then will
-stay wrong."""
+"""After the last heal, a process lists the topics at most this many times while it waits for its
+broker to catch up. A broker whose list is still wrong then is taken to be wrong for good."""
 
 
 class Admin:

@@ -16,8 +16,8 @@ APPENDS: Final = 50
 
 
 class AppendWorkload(KeyTransactions):
-    """A workload of transactions that append to lists and read them. Each key gets 1, 2, 3 and so
-    on."""
+    """A workload of transactions that append to lists and read them. The elements appended to each
+    key's list are 1, 2, 3 and so on."""
 
     client: ClassVar[str] = "append"
     checks: ClassVar[str] = "transactions are isolated, and no append is lost"

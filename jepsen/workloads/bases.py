@@ -49,7 +49,8 @@ class KeyTransactions:
         self._keys = list(range(KEYS))
         self._written = Counter[int]()
         self._read: dict[int | str, int] = {}
-        """The number of keys that each process has read in the last reads."""
+        """The number of keys that each process has covered so far in the final reads, after the
+        last heal."""
 
     def next(self, process: int, random: Random) -> Invocation:
         return "txn", [self._part(random) for _ in range(random.randint(1, PARTS_MAX))]

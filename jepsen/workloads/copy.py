@@ -17,7 +17,8 @@ from jepsen.workloads.queue import IDLE_POLLS_MAX, MOVED, QueueWorkload
 from jepsen.workloads.workload import Invocation
 
 SOURCES: Final = (0, 1)
-"""These keys are the partitions of the source topic. Copies go to the keys of the next topic."""
+"""These workload keys stand for the two partitions of the source topic. Their records are copied to
+keys 2 and 3, the partitions of the target topic."""
 
 
 class CopyWorkload(QueueWorkload):
@@ -65,7 +66,8 @@ class CopyWorkload(QueueWorkload):
         return "subscribe", list(SOURCES)
 
     def last(self, process: int) -> Invocation | None:
-        """Copy the remaining records before the last reads."""
+        """Return the next operation of the final phase, or None when it is over: the remaining
+        records are copied to the target topic first, and then the final reads follow."""
         left = any(self._copied[key] < self._ends[key] for key in SOURCES)
         if process not in self._read and left and self._idle_polls[process] < IDLE_POLLS_MAX:
             return self._copy(process)
@@ -86,8 +88,9 @@ class CopyWorkload(QueueWorkload):
         self._copies.update(each for each in found if each[0] not in SOURCES)
 
     def _awaits_more(self) -> bool:
-        """Return whether a copy is still missing. An operation with an unknown outcome may have
-        made it."""
+        """Return whether the final reads must continue, because an expected copy of a record has
+        not been seen in the target topic. An operation with an unknown outcome may have written it
+        there."""
         return not self._expected <= self._copies
 
     def judge(self, history: Iterable[Op]) -> Verdict:

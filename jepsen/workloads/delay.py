@@ -1,4 +1,5 @@
-"""Records are written to a delay topic, some are cancelled, and its target is read."""
+"""The workload `delay`: clients write records to a delay topic, which holds them until they are
+due, cancel some of them, and read the target topic to which the rest are delivered."""
 
 from __future__ import annotations
 
@@ -15,31 +16,36 @@ from jepsen.histories.operation import FAIL, INFO, OK, Op
 from jepsen.workloads.workload import Invocation
 
 KEYS: Final = tuple(range(delays.PARTITIONS))
-"""The keys are the partitions of the delay topic.
+"""The workload's keys are the partition numbers of the delay topic (which holds records until they
+are due).
 
-The first gets no transactions, so that more is known of its order. Only the last gets records that
-are due in an hour, which hold up its retention.
+The first partition gets no transactions, so that its order of delivery can be checked more
+strictly. Only the last gets records that are due in an hour, which keep retention from deleting its
+log.
 """
 DELAY_MS_MAX: Final = 1500
 HOUR_MS: Final = 3_600_000
 BURST_MAX: Final = 4
 """A write has at most this many records, which form one batch."""
 WRITE, CANCEL, TRIM = 0.45, 0.53, 0.58
-"""These are the cumulative probabilities of a write, a cancel and a trim. All other operations are
-reads."""
+"""These thresholds on a random number from 0 to 1 choose the next operation. Below WRITE, it writes
+delayed records; below CANCEL, it cancels some; below TRIM, it deletes the delivered records that
+have been read; otherwise, it reads."""
 NEAR_MS: Final = 2 * DELAY_MS_MAX
-"""At the end of a run, records that are due more than this far ahead are cancelled, which proves
-that they were still waiting."""
+"""At the end of a run, the workload cancels the records that are due more than this many
+milliseconds ahead, instead of waiting for them. A successful cancellation proves that the broker
+had not lost them."""
 CANCELS_MAX: Final = 100
 
 
 class DelayWorkload:
-    """A workload that writes delayed records, cancels some, and reads the delay topic's target.
+    """A workload that writes records to a delay topic, which holds them until they are due, cancels
+    some, and reads the target topic to which the rest are delivered.
 
-    `jepsen.checkers.delays` describes the operations. The values are 1, 2, 3 and so on.
+    `jepsen.checkers.delays` describes the operations. The records' values are 1, 2, 3 and so on.
 
-    `trim` deletes what has been read of the target. Retention would exercise the brokers in the
-    same way, but might delete a duplicate that nobody has seen.
+    The operation `trim` deletes the target topic's records that have been read. Retention would
+    exercise the brokers in the same way, but might delete a duplicate that nobody has seen.
     """
 
     client: ClassVar[str] = "delay"
@@ -52,12 +58,15 @@ class DelayWorkload:
         """The offset and the due time of each record that still has to arrive, by key and value."""
         self._arrived: set[int] = set()
         self._asked: set[tuple[int, int]] = set()
-        """The keys and offsets of the cancels that have not failed."""
+        """The partition and offset of each delayed record whose cancellation has been requested,
+        unless that request has failed."""
         self._positions = dict.fromkeys(KEYS, 0)
         self._idle_ms = dict.fromkeys(KEYS, 0)
-        """When a read of each key last found nothing."""
+        """For each partition of the target topic, the time in milliseconds at which a read last
+        found no new record."""
         self._ending_ms = inf
-        """When the first of the last reads was answered."""
+        """The time in milliseconds at which the first of the final reads (after the last heal) was
+        answered. It is infinite until then."""
         self._is_ending = False
 
     def next(self, process: int, random: Random) -> Invocation:
@@ -89,8 +98,12 @@ class DelayWorkload:
         return "cancel", [key, sorted(offsets)]
 
     def last(self, process: int) -> Invocation | None:
-        """Read until every awaited record has arrived, and those that must not arrive are well past
-        due."""
+        """Return the next operation of the final phase, or None when it is over.
+
+        Records that are due far in the future are cancelled. Reading goes on until all other
+        records have been delivered, and until those that must not be delivered are well past their
+        due time.
+        """
         self._is_ending = True
         for key in KEYS:
             if offsets := self._uncancelled(key, self._ending_ms + NEAR_MS):

@@ -97,8 +97,9 @@ def _judge(history: Iterable[Op], workload: Judge, model: str | None, *, recover
 
 
 class _Shared:
-    """Wraps a history so that its first iteration also feeds other readers, since decoding it is
-    slow."""
+    """Wraps a history so that several checkers can share one pass over it, since decoding it is
+    slow. During the first iteration, each chunk of operations is also passed to the callbacks in
+    `readers`."""
 
     def __init__(self, history: Iterable[Op], readers: list[Callable[[list[Op]], None]]) -> None:
         self._history, self._readers = history, readers
@@ -109,8 +110,8 @@ class _Shared:
         return chain.from_iterable(self._parts) if is_first else iter(self._history)
 
     def finish(self) -> None:
-        """Feed the readers the rest of the history, in case the first iteration did not reach its
-        end."""
+        """Pass the remaining operations to the `readers` callbacks, in case the first iteration
+        over the history stopped early or never happened."""
         deque(self._parts, maxlen=0)
 
     def _first_loop(self) -> Iterator[list[Op]]:

@@ -1,5 +1,5 @@
-"""Explains why a checker cannot read a history: a value is malformed, or the workload is
-another."""
+"""Explains why a checker has failed to read a history: either an operation's value is malformed, or
+the history was recorded with a different workload."""
 
 from __future__ import annotations
 
@@ -26,11 +26,11 @@ UNREADABLE: Final = "the checker cannot read the history"
 def explanation(
     history: Iterable[Op], results: Mapping[str, ResultShape], error: Exception
 ) -> str | None:
-    """Return a sentence about the first malformed value in a history on which a checker raised
-    `error`.
+    """Explain why a checker raised `error` on a history, in a sentence about the first malformed
+    value.
 
-    Return None if most operations belong to another workload, or if no value is malformed and
-    `error` is a ValueError, in which the checker has itself said what is wrong.
+    Return None in two cases: most operations belong to a different workload, or no value is
+    malformed and `error` is a ValueError, whose own message says what is wrong.
     """
     fitting, odd = 0, None
     for op in history:
@@ -57,8 +57,8 @@ def _has_shape(result: ResultShape, op: Op) -> bool:
 
 
 def _numbered(value: Any) -> Any:
-    """Replace the map keys that JSON has turned from numbers into strings by 0, to test the
-    shape."""
+    """Return `value` with dictionary keys such as "3" replaced by the integer 0. JSON turns integer
+    keys into strings, which would make a valid value fail the check of its types."""
     if isinstance(value, list):
         return [_numbered(each) for each in value]
     if isinstance(value, dict):

@@ -23,7 +23,8 @@ their client is replaced."""
 
 
 class OffsetsWorkload:
-    """A workload whose group members commit and fetch offsets. Each key gets 1, 2, 3 and so on."""
+    """A workload in which the members of a consumer group commit and fetch offsets. The offsets
+    committed for each partition are 1, 2, 3 and so on."""
 
     client: ClassVar[str] = "offsets"
     checks: ClassVar[str] = "commits are not lost, and only members of the group commit"
@@ -36,7 +37,7 @@ class OffsetsWorkload:
         """The keys that the group has assigned to each process. After a failed commit, it has to
         join again."""
         self._read: set[int | str] = set()
-        """Processes that have completed their last reads."""
+        """The processes that have completed their final reads, which follow the last heal."""
 
     def next(self, process: int, random: Random) -> Invocation:
         if process not in self._held:

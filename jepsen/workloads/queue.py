@@ -24,8 +24,8 @@ KEYS: Final = tuple(range(6))
 ASSIGNED_ANEW: Final = 0.03
 """The probability that a process changes its assignment."""
 MOVED: Final = 0.004
-"""The probability that a process changes its assignment in a consumer group. It is lower, because
-rebalances take time."""
+"""The probability that a process's next operation changes which partitions it reads, in workloads
+with a consumer group. It is lower than `ASSIGNED_ANEW`, because rebalances take time."""
 BURST_MAX: Final = 4
 """A send has at most this many records, for one or two keys."""
 PARTS_MAX: Final = 4
@@ -36,14 +36,15 @@ then are lost."""
 
 
 class QueueWorkload:
-    """A workload that produces to partitions (its keys) and polls them. Each gets 1, 2, 3 and so
-    on."""
+    """A workload that produces to partitions, which it calls keys, and polls them. The values sent
+    to each partition are 1, 2, 3 and so on."""
 
     client: ClassVar[str] = "queue"
     checks: ClassVar[str] = "records are not lost, duplicated or reordered"
     keys: ClassVar[Sequence[int]] = KEYS
     ways: ClassVar[Sequence[str]] = ("assign",)
-    """The operations that change an assignment."""
+    """The names of the operations with which a process may choose the partitions that it reads:
+    `assign`, and in some workloads `subscribe`."""
     moved: ClassVar[float] = ASSIGNED_ANEW
     """The probability that a process's next operation changes its assignment."""
 
@@ -60,9 +61,11 @@ class QueueWorkload:
         self._assigned: set[int] = set()
         """The processes that have been given an `assign` or a `subscribe`."""
         self._read: dict[int, dict[int, int]] = {}
-        """The offset that each process has reached in the last reads, by key."""
+        """For each process, the offset that it has reached in each partition during the final
+        reads, which follow the last heal."""
         self._idle_polls = Counter[int | str]()
-        """How many operations in a row have shown each process no record."""
+        """For each process, the number of its consecutive successful operations that returned no
+        record."""
 
     def next(self, process: int, random: Random) -> Invocation:
         if process not in self._assigned or random.random() < self.moved:
@@ -91,7 +94,8 @@ class QueueWorkload:
         return None
 
     def _awaits_more(self) -> bool:
-        """Return whether the final reads must go on for records whose offsets no client knows."""
+        """Return whether the final reads must continue beyond the highest known offsets, because
+        more records are expected. They never must here; subclasses override this."""
         return False
 
     def ended(self, op: Op) -> None:
@@ -122,8 +126,8 @@ class Subscribe(QueueWorkload):
         self._members: set[int | str] = set()
 
     def next(self, process: int, random: Random) -> Invocation:
-        """Return the next operation. The last member never leaves, or the verdict would be
-        unknown."""
+        """Return a process's next operation. The consumer group's last member is never told to
+        leave, because a run without members would be inconclusive."""
         f, value = super().next(process, random)
         if f == "assign" and self._members - {process}:
             self._members.discard(process)
@@ -182,8 +186,9 @@ class TransactionsWorkload(QueueWorkload):
                 self._polled.update((key, value) for _, value in records)
 
     def _awaits_more(self) -> bool:
-        """Return whether only part of a transaction has been polled, and the rest cannot have been
-        trimmed."""
+        """Return whether the final reads must continue because consumers have seen only part of a
+        transaction whose outcome is unknown. Once any log's start has been deleted, the rest may be
+        gone, so the answer is False."""
         is_torn = any(0 < len(sent & self._polled) < len(sent) for sent in self._doubtful)
         return is_torn and not any(self._starts.values())
 

@@ -52,8 +52,8 @@ class RegisterWorkload:
         """Return None: no final read is needed, since every read shows a register's whole state."""
 
     def ended(self, op: Op) -> None:
-        """Count the operation unless it failed, so that keys stay in use while the system is
-        down."""
+        """Count a completed operation toward the limit after which its key is replaced by a new
+        one. Failed operations do not count, so that keys stay in use while the system is down."""
         self._calls += op.type != FAIL
 
     def judge(self, history: Iterable[Op]) -> Verdict:

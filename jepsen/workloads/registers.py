@@ -15,8 +15,9 @@ from jepsen.workloads.bases import KeyTransactions
 from jepsen.workloads.workload import Invocation
 
 WRITES: Final = 16
-"""After this many writes, a key is replaced, because only its initial value has a certain place in
-the order of versions."""
+"""After this many writes to a key, the workload moves on to a new key. Fresh keys help the checker,
+because a register's initial value is the only one whose place in the order of its versions is
+certain."""
 GROUP: Final = 3
 """Each read of the workload `long-fork` covers a group of this many keys."""
 
@@ -26,7 +27,8 @@ def _saw_a_write(op: Op) -> bool:
 
 
 class RwRegister(KeyTransactions):
-    """A workload of transactions that write and read registers. Each key gets 1, 2, 3 and so on."""
+    """A workload of transactions that write and read registers. The values written to each key are
+    1, 2, 3 and so on."""
 
     client: ClassVar[str] = "rw-register"
     checks: ClassVar[str] = "transactions are isolated, as far as the order of writes is known"

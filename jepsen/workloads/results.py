@@ -337,8 +337,9 @@ def results_of(workload: object) -> Mapping[str, ResultShape]:
 
 
 def table() -> str:
-    """Render the valid results as a Markdown table. `group` and `txn` omit the operations they
-    inherit."""
+    """Render a Markdown table with an example of a request and its result for each operation of
+    each kind of client. For the client kinds `group` and `txn`, operations that are already listed
+    are left out."""
     lines = ["| `client` | Operation | Its value | Its result | |", "|---|---|---|---|---|"]
     listed: list[tuple[str, ResultShape]] = []
     for kind, results in RESULTS.items():

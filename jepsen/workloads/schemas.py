@@ -27,8 +27,8 @@ REPEATED: Final = 3
 
 
 class SchemasWorkload:
-    """A workload that registers, reads and deletes schemas. Each is a number, and all are
-    compatible."""
+    """A workload that registers, reads and deletes schemas in a schema registry. The history
+    represents each schema by a number, and all schemas are compatible with each other."""
 
     client: ClassVar[str] = "schemas"
     checks: ClassVar[str] = "an id has one schema, and every instance has what was acknowledged"
@@ -39,10 +39,11 @@ class SchemasWorkload:
         self._schemas = self._short_lived = 0
         self._subjects: dict[str, None] = {}
         self._latest: tuple[str, int] | None = None
-        """The subject and the id of the last acknowledged change."""
+        """The subject and the schema id of the last change that the registry acknowledged. Reads
+        ask for these, to check that the change is visible."""
         self._to_delete: dict[int | str, str] = {}
         self._read = Counter[int | str]()
-        """How many subjects each process has read at the end."""
+        """How many subjects each process has read in the final reads, after the last heal."""
 
     def next(self, process: int, random: Random) -> Invocation:
         if process in self._to_delete:

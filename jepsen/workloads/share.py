@@ -27,17 +27,21 @@ BURST_MAX: Final = 4
 """A send has at most this many records, which form one batch."""
 POLLED_MAX: Final = 10
 BAD: Final = 20
-"""Of this many records, one is released on every delivery, and one is always rejected."""
+"""One in this many records is released by its consumer on every delivery, and another one is always
+rejected, so that both end in the dead-letter topic."""
 KEPT, RENEWED, PARTLY = 0.05, 0.15, 0.3
-"""The cumulative probabilities that polled records are kept without an acknowledgement, have their
-locks renewed, or are acknowledged in part. Otherwise, all of them are acknowledged."""
+"""These thresholds on a random number from 0 to 1 decide what a consumer does with the records that
+it has polled. Below KEPT, it sets them aside unacknowledged; below RENEWED, it renews their locks;
+below PARTLY, it acknowledges some of them; otherwise, all."""
 LATE: Final = 0.05
-"""The probability that kept records are acknowledged after all. Some locks have expired by then."""
+"""The probability that a consumer's next operation acknowledges the records that it had set aside
+earlier. Some of their acquisition locks have expired by then."""
 READS_PER_POLL: Final = 10
-"""While dead letters are missing, their partitions are polled again after this many empty reads.
+"""In the final reads, after this many empty reads of the dead-letter topic, a process polls the
+partitions whose failed records have not appeared there yet.
 
-A new leader only loads its share partition, and writes the dead letters that it owes, when it is
-polled.
+A partition's new leader loads the share group's state, and writes the pending dead letters, only
+when it is polled.
 """
 
 _RecordId = tuple[int, int]
@@ -48,8 +52,8 @@ offset."""
 
 
 class ShareWorkload:
-    """A workload that produces records and consumes them in a share group. Each key gets 1, 2,
-    3..."""
+    """A workload that produces records and consumes them in a share group. The values sent to each
+    partition are 1, 2, 3 and so on."""
 
     client: ClassVar[str] = "share"
     checks: ClassVar[str] = "every record is accepted once, or has a dead letter"
@@ -84,7 +88,8 @@ class ShareWorkload:
         self._idle_reads = Counter[int | str]()
         """The number of consecutive reads that found no dead letter, by process."""
         self._due = defaultdict[int | str, set[int]](set)
-        """The keys that each process has to poll before it reads dead letters again."""
+        """For each process, the partitions that it has to poll before it reads the dead-letter
+        topic again. The poll makes a new leader write its pending dead letters."""
 
     def next(self, process: int, random: Random) -> Invocation:
         if process not in self._members:
@@ -112,7 +117,8 @@ class ShareWorkload:
         return "poll", {"key": key, "count": count, "done": done or []}
 
     def _finish(self, process: int, draw: float, random: Random) -> Invocation:
-        """Acknowledge records, half of the time together with the next poll."""
+        """Return an operation that acknowledges some or all of the records that the process holds,
+        or renews their locks. Half of the acknowledgements are sent as part of the next poll."""
         key, values = self._held[process]
         if draw < RENEWED:
             return "acknowledge", {"key": key, "done": [[offset, RENEW] for offset in values]}
@@ -125,7 +131,8 @@ class ShareWorkload:
         return "acknowledge", {"key": key, "done": done}
 
     def last(self, process: int) -> Invocation | None:
-        """Accept everything that is left. Then read the dead letters."""
+        """Return the next operation of the final phase, or None when it is over: the process polls
+        and accepts all remaining records, and then reads the dead-letter topic."""
         if process not in self._members:
             return "subscribe", list(KEYS)
         keys = {key for key, _ in self._open - self._failed}

@@ -17,7 +17,8 @@ ENQUEUED: Final = 0.55
 """The probability of an enqueue. It is above a half, so that messages are waiting when a fault
 comes."""
 PATIENCE_NS: Final = 40 * 10**9
-"""How long the last reads wait for a missing message: longer than SQS hides one by default."""
+"""The final reads wait this many nanoseconds for a missing message. That is longer than the default
+visibility timeout of Amazon SQS."""
 
 
 class TotalQueue:

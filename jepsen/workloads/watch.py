@@ -1,6 +1,7 @@
-"""Several keys are changed in one transaction, and watched.
+"""The workload `watch`: clients change several keys of a key-value store in one transaction, and
+watch for these changes.
 
-A new client continues a watch at a revision that another client has reached.
+A new client resumes watching at a revision that another client has reached.
 """
 
 from __future__ import annotations

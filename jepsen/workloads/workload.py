@@ -14,11 +14,15 @@ Invocation = tuple[str, Any]
 
 
 class Workload(Protocol):
-    """Generates the operations of each process, and is informed of every completion, in order.
+    """The interface of a workload, which generates the operations of each client process and checks
+    the history. It is told of every completed operation, in order.
 
-    Four attributes are optional. `expects` is an `Expects`: what must have happened in a valid run.
-    `checks` says in the verdict what `judge` checks. With `reads_last`, a run needs a read after
-    its last write. `consistency_model` is set by the option of that name.
+    Four attributes are optional:
+
+    - `expects`, an `Expects`, declares what must have happened for a run to count as valid.
+    - `checks` is a phrase for the report that says which guarantee `judge` checks.
+    - `reads_last`, if true, requires a read after the run's last write.
+    - `consistency_model` is set from the option `--consistency-model`.
     """
 
     client: ClassVar[str]

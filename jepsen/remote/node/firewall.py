@@ -19,8 +19,9 @@ from typing import Final
 
 COMMAND_S: Final = 20.0
 LASTS: Final = 1.5
-"""A blocked address expires after this many SSH timeouts, so a cut outlasts any silence that the
-run survives."""
+"""The kernel unblocks an address by itself after this multiple of the SSH timeout, unless the block
+is renewed. It is above 1, so that a network partition lasts through any SSH outage that is too
+short to abort the test."""
 VERDICTS: Final = {"cut": "{} drop", "loss": "numgen random mod 10 < 3 {} drop"}
 FROM_CLIENTS: Final = "from_clients"
 TO_CLIENTS: Final = "to_clients"
@@ -33,10 +34,11 @@ _GUARD: Final = 'trap "" HUP INT TERM; cat >/dev/null; exec "$@"'
 
 
 class Firewall:
-    """One agent's nftables table. It is not thread-safe, and its methods raise OSError.
+    """An nftables table on a remote machine, which injects network faults by dropping packets. It
+    is not thread-safe, and its methods raise OSError.
 
-    Each effect has a rule for each link, such as `cut_from_2`, with a set of addresses and a
-    counter of that name. A rule drops nothing while its set is empty.
+    There is a rule for each kind of fault and each link, such as `cut_from_2`, with an address set
+    and a packet counter of the same name. A rule drops nothing while its set is empty.
     """
 
     def __init__(
@@ -72,7 +74,8 @@ class Firewall:
         self._active, self._renewed = rules, time.monotonic()
 
     def renew(self) -> None:
-        """Keep the active rules from expiring. Call this on each heartbeat from the run."""
+        """Keep the active firewall rules from expiring. Call this on each heartbeat from the
+        machine that controls the test."""
         if self._active and time.monotonic() > self._renewed + self._timeout_s / 4:
             self.activate(self._active)
 
@@ -122,7 +125,7 @@ def _table(table: str, links: Iterable[str], ssh: Iterable[int]) -> list[str]:
 
 
 def _nft() -> list[str]:
-    """The command, through sudo if it needs that."""
+    """Return the command that runs `nft`, through sudo if that is necessary."""
     nft = shutil.which("nft")
     if nft is None:
         raise OSError("nft is not installed (Debian: nftables)")

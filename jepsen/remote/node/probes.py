@@ -23,7 +23,7 @@ def _accept(listener: socket.socket) -> None:
 
 
 def source(host: str, port: int, timeout_s: float) -> str:
-    """Connect to a probe's listener, and return the address it sees us under. Raise OSError on
-    failure."""
+    """Connect to another machine's `listen` port, and return this machine's IP address as the other
+    machine sees it. Raise OSError on failure."""
     with socket.create_connection((host, port), timeout_s) as connection:
         return socket.inet_ntoa(socket.inet_aton(connection.recv(64).decode("latin-1")))
