@@ -1,4 +1,5 @@
-"""Unsynced writes to a file that does not stay open until it is synced.
+"""Verifies the unsynced writes to a file that has to be closed before it is synced, because too
+many files are open.
 
 A sync through a new descriptor writes all dirty pages of the file, and reports a failed write-back
 that nobody has seen. But the kernel keeps that error with the cached inode, which it may drop once
@@ -42,8 +43,11 @@ class ClosedWrites:
     def __init__(
         self, fs: FileSystem, path: str, borrow: Callable[[str], File], recent_bytes: int
     ) -> None:
-        """`borrow(path)` returns the open file, for one call on the event loop. The last
-        `recent_bytes` of the file may have been written just now, and are verified too."""
+        """Begin to track the writes to the file at `path`.
+
+        `borrow(path)` returns the open file, which may only be used for one call on the event loop.
+        The file's last `recent_bytes` may not be synced yet, so the next sync verifies them too.
+        """
         self.path = path
         self._fs = fs
         self._borrow = borrow
@@ -55,8 +59,9 @@ class ClosedWrites:
         self._synced = _ChecksumPoint(max(0, size - recent_bytes), 0)
         self._written = _read(file, self._synced, size)
         self._ends = deque([self._written], ENDS_MAX)
-        """These are the checksums at the ends of the last written buffers. A truncation to one of
-        those positions needs no read."""
+        """For each of the last written buffers, this has the position of its end and the running
+        checksum up to there. A truncation to one of those positions need not read the file to
+        recompute the checksum."""
 
     def pwrite(self, buffers: Sequence[Buffer], offset: int) -> None:
         if offset != self._written.position:  # the checksum is of one run of bytes

@@ -28,7 +28,8 @@ class EarlyWrites:
     def __init__(
         self, reactor: Reactor, pin: Callable[[str], File], release: Callable[[File], None]
     ) -> None:
-        """`pin` and `release` are those of the FileCache."""
+        """`pin(path)` must return the file and keep it open until `release(file)`, so that the
+        background thread can use it meanwhile."""
         self._reactor = reactor
         self._pin = pin
         self._release = release
@@ -36,7 +37,8 @@ class EarlyWrites:
         self._is_busy = False
 
     def add(self, path: str, size: int) -> None:
-        """Schedule the write-back of the complete pieces of a pinned file that has `size` bytes."""
+        """Schedule a hint that makes the kernel write a file's dirty pages to the disk. The file
+        has `size` bytes, and the hint covers them up to the last multiple of PIECE_BYTES."""
         self._due[path] = size - size % PIECE_BYTES
         if not self._is_busy:
             self._wait()

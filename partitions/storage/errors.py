@@ -5,7 +5,8 @@ from __future__ import annotations
 from partitions.errors import ErrorCode, KafkaError
 
 ADVICE = "It has changed since it was written: this replica must not vote"
-"""The message of a CorruptLog about changed bytes ends with this sentence."""
+"""The message of a CorruptLog ends with this sentence if a file's bytes differ from those that were
+written."""
 
 
 class OffsetOutOfRange(KafkaError):

@@ -1,4 +1,5 @@
-"""Finds the valid end of a segment, by its sidecar and its batches."""
+"""Finds the valid end of a segment when its log is opened, from its batches and its sidecar (the
+`.raft` file with its Raft metadata and index)."""
 
 from __future__ import annotations
 
@@ -28,14 +29,16 @@ Terms = dict[int, tuple[int, int]]
 
 
 class Replayed(NamedTuple):
-    """The seal and the terms that a sidecar has, for which `Segment` has no fields."""
+    """What was read from a segment's `.raft` file and is not kept in `Segment`: the record that
+    marks the segment as complete (`seal`), if any, and the entries at which Raft terms begin."""
 
     seal: Seal | None
     terms: Terms
 
 
 def restore(segment: Segment, row: CatalogRow) -> Replayed:
-    """Load the first part of a sidecar from its catalog row, without reading the sidecar."""
+    """Initialize a segment from the summary of its `.raft` file that `log.catalog` has, so that the
+    summarized part of that file need not be read."""
     segment.tables.restore(row.pages, row.kept)
     segment.side_size = segment.described = segment.tables.paged_end
     segment.times_saved, segment.first_timestamp = row.times_saved, row.first_timestamp
@@ -43,8 +46,12 @@ def restore(segment: Segment, row: CatalogRow) -> Replayed:
 
 
 def replay(segment: Segment, strict: int, row: CatalogRow | None = None) -> Replayed:
-    """Load the sidecar after the part that `row` describes, up to its first invalid byte. Raises
-    CorruptLog if that is before byte `strict`, up to which the sidecar was durable."""
+    """Load a segment's `.raft` file, up to its first invalid byte. The part that the summary `row`
+    (from `log.catalog`) covers is not read.
+
+    Raises CorruptLog if a byte before position `strict` is invalid, since the file was durable up
+    to there.
+    """
     seal, terms = restore(segment, row) if row else Replayed(None, {})
     begin, size = segment.side_size, segment.sidecar.size()
     data = segment.files.read(segment.raft_path, size - begin, begin)
@@ -70,7 +77,8 @@ def replay(segment: Segment, strict: int, row: CatalogRow | None = None) -> Repl
 
 
 def _take(segment: Segment, record: Record, terms: Terms) -> bool:
-    """Apply a record; False if it is invalid at this position."""
+    """Apply the next record of a segment's `.raft` file to the segment and to `terms`. Return False
+    if the record is invalid."""
     match record:
         case Points() | Times():
             return _take_index(segment, record)
@@ -119,10 +127,11 @@ def _drop(terms: Terms, first: int) -> bool:
 def settle(
     segment: Segment, said: Replayed, upto: int | None, interval: int, file_size: int
 ) -> bool:
-    """Find the segment's end: entry `upto`, or the last well-formed one.
+    """Find and set a segment's end when its log is opened: after entry `upto`, or after the last
+    well-formed entry if that comes first, which the caller must check.
 
-    The end may be before `upto`; the caller must check that. Returns True if the sidecar has
-    records beyond the end, so that it needs a TRUNCATE before the next append.
+    Return True if the segment's `.raft` file has records about later entries. A TRUNCATE record
+    must then cancel them before the next append.
     """
     claims = said.seal is not None
     if said.seal is not None and is_sealed(said, upto, file_size):
@@ -147,7 +156,8 @@ def end_at(segment: Segment, seal: Seal) -> None:
 
 
 def is_sealed(said: Replayed, upto: int | None, file_size: int) -> bool:
-    """Is the segment complete, ending with entry `upto` (if given)?"""
+    """Return whether a segment's `.raft` file marks it as complete, and its `.log` file is as long
+    as recorded there. If `upto` is given, that must also be its last entry."""
     seal = said.seal
     return seal is not None and upto in (None, seal.last_index) and file_size >= seal.size
 

@@ -1,9 +1,11 @@
-"""The file system as partition logs use it, which tells their damage from other errors.
+"""Wraps the file system for partition logs, to tell errors that concern one partition from those
+that concern the broker.
 
-A missing, replaced or unreadable file or directory is damage to its partition: CorruptLog, which
-takes only its group offline. So does Inaccessible, for a wrong owner or mode and a read-only disk,
-which names the cure. Failed writes and syncs, and a full disk, remain OSErrors and end the process:
-they affect more than one partition, and after them it is unknown what is durable.
+A missing, replaced or unreadable file or directory raises CorruptLog, which takes only that
+partition offline. A wrong owner or mode, or a read-only disk, raises Inaccessible, which has the
+same effect and tells the operator what to fix. Failed writes and syncs, and a full disk, remain
+OSErrors and end the process: they affect more than one partition, and after them it is unknown what
+is durable.
 """
 
 from __future__ import annotations
@@ -25,8 +27,9 @@ from raftlog.types import Buffer
 from raftlog.volumes import volume_of
 
 CACHED_AFTER_READ = threshold(64, tiny=(1,))
-"""After a file was read, this many of its large appends go through the page cache, because a
-follower may have consumers too."""
+"""After a file was read, this many of its large appends use the page cache instead of direct I/O,
+since the new data will probably be read too. That can happen on a follower, which may serve
+consumers."""
 
 _NOT_AS_LEFT = frozenset(
     {
@@ -87,8 +90,12 @@ class PartitionFile:
         self._cached_appends = 0
 
     def queue(self, buffers: Sequence[Buffer], offset: int) -> WriteQueue | None:
-        """Leave an append to the next sync, unless the file is being read or has no direct writes.
-        Returns the queue that has it; None if it was written as usual."""
+        """Queue an append for the file's next sync, which writes it with direct I/O, and return the
+        queue.
+
+        If the file was read recently, or does not support direct I/O, write through the page cache
+        instead, and return None.
+        """
         if self._cached_appends or not hasattr(self._file, "pwrite_direct"):
             self._cached_appends = max(0, self._cached_appends - 1)
             self.pwrite(buffers, offset)
@@ -113,8 +120,8 @@ class PartitionFile:
         self._file.truncate(size)
 
     def sync(self) -> None:
-        """Sync the file, and repeat any earlier failure. Two threads sync a segment, and the kernel
-        reports a lost write to only one of them."""
+        """Sync the file. Once a sync has failed, every later one raises the same error: two threads
+        may sync a segment, and the kernel reports a lost write to only one of them."""
         with self._syncing:
             if self._failure is not None:
                 raise self._failure
@@ -279,7 +286,8 @@ class PartitionFileSystem:
             raise
 
     def sync_directory(self, path: str) -> None:
-        """Sync a directory. A missing directory is not a failed sync."""
+        """Sync a directory. If it is missing, raise CorruptLog, which takes only one partition
+        offline, rather than the OSError of a failed sync, which ends the process."""
         try:
             self._fs.sync_directory(path)
         except OSError as error:

@@ -31,7 +31,8 @@ from raftlog.thresholds import threshold
 OPEN_FILES_MAX = 8
 """This default limit of idle open files is enough for one log. A shared cache needs more."""
 KNOWN_MAX = threshold(16_384, tiny=(8,))
-"""This many recently opened paths are remembered. Opening any other may wait for the disk."""
+"""The cache remembers this many recently opened paths, and assumes that the event loop can open
+them again without waiting for the disk."""
 
 
 @dataclass(slots=True)
@@ -53,7 +54,8 @@ class FileLimits:
     start."""
 
     def bound(self, reads: ReadLimits) -> ReadLimits:
-        """Return the read pool's settings, adjusted to this machine's limits."""
+        """Return the settings of the disk-reading threads with this object's chunk size, and with
+        their buffer capped at `buffer_bytes`."""
         most = min(reads.buffer_bytes, self.buffer_bytes)
         return reads._replace(buffer_bytes=most, chunk_bytes=self.chunk_bytes)
 
@@ -71,7 +73,9 @@ class _Pin:
 
 
 class _NoWait:
-    """Counts the nested `FileCache.nowait` blocks. The outermost block is one read operation."""
+    """The context manager behind `FileCache.nowait`, inside which reads raise WouldBlock instead of
+    waiting for the disk. It counts how deeply it is nested, and the outermost exit ends the read
+    operation."""
 
     __slots__ = ("depth", "pool")
 
@@ -104,12 +108,14 @@ class FileCache:
         remote: RemoteReader | None = None,
         tables: TableCache | None = None,
     ) -> None:
-        """Without a `pool`, all reads wait for the disk."""
+        """Create a cache of open files. `pool` has the threads that read for the event loop;
+        without it, all reads block their caller."""
         self.fs = PartitionFileSystem(fs)
         self.pool = pool
         self.reactor: Reactor | None = None
         self.remover: Remover | None = None
-        """Without `reactor` and `remover`, scans and file deletions block their caller."""
+        """This deletes files on the background thread. It is None until `use_background` is called;
+        deletions then block their caller."""
         self.early: EarlyWrites | None = None
         self.remote = remote
         """This reads from tiered storage. If it is None, records in the object store cannot be
@@ -131,7 +137,9 @@ class FileCache:
         self._released: deque[File] = deque()
         self._directories = 0
         self._durable_directories: dict[str, int] = {}
-        """For each parent directory, the log directories up to this number have durable names."""
+        """Log directories are numbered by `note_directory`. This maps each parent directory to
+        the highest number at the time of its last sync: the logs up to that number have durable
+        names."""
         self.tables = TableCache() if tables is None else tables
 
     @property
@@ -141,7 +149,8 @@ class FileCache:
         return len(self._pins)
 
     def use_background(self, reactor: Reactor) -> Remover:
-        """Scan, write back and remove files on the reactor's background thread from now on."""
+        """From now on, use the reactor's background thread for slow file work: scans of logs,
+        write-back hints to the kernel, and deletions. Return the object that does the deletions."""
         self.reactor, self.remover = reactor, Remover(self.fs, reactor, self.settle)
         self.early = EarlyWrites(reactor, self.pin, self.release)
         return self.remover
@@ -187,8 +196,9 @@ class FileCache:
             self._known.popitem(last=False)
 
     def nowait(self) -> AbstractContextManager[None]:
-        """In this block, `read` and `size` raise WouldBlock instead of waiting for the
-        disk. Code in it changes nothing before its last read. Blocks may be nested."""
+        """Return a context in which `read` and `size` raise WouldBlock instead of waiting for the
+        disk. The operation is then retried from its beginning, so it must change nothing before its
+        last read. Such contexts may be nested."""
         return self._nowait
 
     @property
@@ -197,14 +207,15 @@ class FileCache:
         return not self._nowait.depth
 
     def refuse(self, text: str) -> None:
-        """Inside `nowait`, raise a WouldBlock whose wait fails with `text`, so that the client
-        retries later. Outside, do nothing."""
+        """Fail the current read with a retriable error that says `text`, if it runs in the
+        non-blocking mode of `nowait`. That raises a WouldBlock whose wait ends with the error. In
+        blocking mode, do nothing."""
         if self._nowait.depth and self.pool is not None:
             raise self.pool.refusal(text)
 
     def read(self, path: str, length: int, position: int) -> bytes:
-        """Read bytes of an existing file. Raises CorruptLog, and inside `nowait` also
-        WouldBlock."""
+        """Read bytes of an existing file. Raises CorruptLog if it is unreadable. Inside a `nowait`
+        context, raises WouldBlock instead of waiting for the disk."""
         if length <= 0:
             return b""
         if self._nowait.depth and self.pool is not None:
@@ -215,7 +226,8 @@ class FileCache:
         return self.get(path).pread(length, position)
 
     def size(self, path: str) -> int:
-        """Return the size of an existing file. Inside `nowait`, this may raise WouldBlock."""
+        """Return the size of an existing file. Inside a `nowait` context, raises WouldBlock if
+        opening the file might wait for the disk."""
         if not self._nowait.depth or self.pool is None:
             return self.get(path).size()
         if self._get_nowait(path) is None:
@@ -224,8 +236,9 @@ class FileCache:
         return (self._get_nowait(path) or self.get(path)).size()
 
     def pause(self) -> None:
-        """Inside `nowait`, raise WouldBlock to yield the event loop to other work. Only an
-        operation that remembers its progress may call this."""
+        """Interrupt a long read operation by raising WouldBlock, so that the event loop can do
+        other work before the retry. This does nothing outside a `nowait` context. Only an operation
+        that remembers its progress may call it."""
         if self._nowait.depth and self.pool is not None:
             budget = self.pool.budget
             budget.spend(TURN_BYTES)
@@ -253,9 +266,12 @@ class FileCache:
         self._open.pop(path).close()
 
     def pin(self, path: str, recent_bytes: int = 0) -> File:
-        """Open or create the file at `path`, and keep it for writes and syncs until `release`.
+        """Open or create the file at `path`, and keep it usable for writes and syncs until
+        `release`.
 
-        Its last `recent_bytes` may have been written through `get` just now.
+        If too many files are pinned, the result is a stand-in that may close the file, and verifies
+        its writes when it is synced. That check includes the file's last `recent_bytes`, which may
+        be unsynced already.
         """
         opened = self.get(path, create=True)
         file = self._closed.get(path, opened)

@@ -17,15 +17,17 @@ __all__ = ["LogHistory", "histories_of", "is_later_history", "last_rewind", "sur
 
 
 class LogHistory(NamedTuple):
-    """The first leader epoch and offset that the log still has of one history, which is the log as
-    it has grown since a forced recovery or a restore."""
+    """The start of one *history* of a log, as the first leader epoch and offset that the log still
+    has of it. A new history begins with each forced recovery or restore, after which offsets of
+    lost records may be used again."""
 
     epoch: int
     offset: int
 
 
 def histories_of(epochs: Sequence[tuple[int, int]]) -> list[LogHistory]:
-    """Return the histories of a log with these (leader epoch, start offset), oldest first."""
+    """Split a log at each forced recovery or restore, which shows as a large jump in its (leader
+    epoch, start offset) pairs. Return where each part begins, oldest first."""
     return [
         LogHistory(*each)
         for at, each in enumerate(epochs)
@@ -34,13 +36,18 @@ def histories_of(epochs: Sequence[tuple[int, int]]) -> list[LogHistory]:
 
 
 def last_rewind(histories: Sequence[LogHistory]) -> int:
-    """Return the offset below which the log's records are older than its last rewind."""
+    """Return the offset at which the log continued after its last forced recovery or restore; 0 if
+    it shows none."""
     return histories[-1].offset if len(histories) > 1 else 0
 
 
 def surviving_offset(histories: Sequence[LogHistory], epoch: int, offset: int) -> int:
-    """Return where a reader continues that was at `offset` in leader epoch `epoch`: there, or at
-    the first record of a later history."""
+    """Return the offset at which a reader continues that had reached `offset` in leader epoch
+    `epoch`.
+
+    That is `offset`, unless a forced recovery or a restore has cut the log back below it since.
+    Then it is the first offset that was written afterwards.
+    """
     return min(
         [offset, *[each.offset for each in histories if is_later_history(each.epoch, epoch)]]
     )

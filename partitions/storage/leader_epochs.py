@@ -17,7 +17,8 @@ UNDEFINED = (-1, -1)
 
 
 class TermRun(NamedTuple):
-    """From entry `index` on (its base is `offset`) entries have `term`."""
+    """A sequence of log entries with the same Raft `term`. Its first entry has this `index`, and
+    this base `offset`."""
 
     index: int  # type: ignore[assignment]  # takes the name of tuple.index
     term: int
@@ -56,13 +57,13 @@ class TermRuns:
         self._before, self._epochs = ((epoch, offset),), None
 
     def append(self, run: TermRun) -> None:
-        """Add a run that starts with the entry at `run.index`."""
+        """Record that a new Raft term begins with the entry at `run.index`."""
         self._runs.append(run)
         self._starts.append(run.index)
         self._changed()
 
     def cut(self, first: int) -> None:
-        """Remove entries from `first` on."""
+        """Forget the terms that begin at or after index `first`, where the log was truncated."""
         while self._runs and self._runs[-1].index >= first:
             self._runs.pop()
             self._starts.pop()
@@ -75,14 +76,17 @@ class TermRuns:
         return self._runs[at].term if at >= 0 else self._position.term
 
     def between(self, low: int, high: int) -> list[TermRun]:
-        """Return the runs that start at indices `low` to `high` - 1."""
+        """Return the terms that begin at Raft indices `low` to `high` - 1, each with its first
+        index and offset."""
         return self._runs[bisect_left(self._starts, low) : bisect_left(self._starts, high)]
 
     def rebase(self, position: LogPosition, oldest: int) -> None:
-        """Forget the entries up to `position`, and the epochs below `oldest`, the first offset
-        left.
+        """Forget the terms of the entries up to `position`, to which the log's snapshot has
+        advanced.
 
-        The epoch just before `oldest` stays, because a consumer at that offset has read it last.
+        The leader epochs of the records from offset `oldest` on are kept, since consumers can still
+        read those. So is the epoch just before `oldest`, because a consumer at that offset has read
+        it last.
         """
         kept = [run for run in self._runs if run.index > position.index]
         epochs = self.epochs(position.index)

@@ -101,14 +101,16 @@ class SparseIndex:
         return self.point(bisect_left(self._max_before, timestamp_ms) - 1)
 
     def raise_times(self, low: int, high: int, timestamp_ms: int) -> None:
-        """Raise `max_before` to `timestamp_ms` in the points after byte `low`, up to byte
-        `high`."""
+        """Correct the index after a record with a later timestamp was found: raise `max_before`
+        (the largest timestamp before a point) to at least `timestamp_ms`, in the points after byte
+        `low` and up to byte `high`."""
         times = self._max_before
         for at in range(bisect_right(self._position, low), bisect_right(self._position, high)):
             times[at] = max(times[at], timestamp_ms)
 
     def encode_times(self, count: int) -> bytes:
-        """Encode the `max_before` timestamps of the first `count` points, little-endian."""
+        """Encode one column of the index, little-endian: for each of the first `count` points, the
+        largest timestamp before it (`max_before`)."""
         column = self._max_before[:count]
         if _BIG:
             column.byteswap()
@@ -143,7 +145,8 @@ class SparseIndex:
         return b"".join([column.tobytes() for column in columns])
 
     def extend(self, data: bytes) -> None:
-        """Append encoded points. Raises ValueError if the columns are invalid."""
+        """Append the index points that `encode` has written to `data`. Raises ValueError if the
+        data is invalid."""
         count, odd = divmod(len(data), POINT_BYTES)
         if odd:
             raise ValueError("an index record has an odd length")

@@ -20,14 +20,16 @@ _SKIP_BYTES = 8192
 """A read takes this many extra bytes, because the index only has a position near the first
 batch."""
 _EXACT_BYTES = threshold(512 * 1024, tiny=(500,))
-"""A read above this size is shortened to end soon after the last batch that fits. The next read
-would otherwise copy the rest again."""
+"""A read of more than this many bytes is shortened, with the help of the index, to end soon after
+the last whole batch that fits. That avoids copying a partial batch, which the next read would copy
+again."""
 _BATCHES_MAX = threshold(2048, tiny=(3,))
 """A read returns at most this many batches: each takes the event loop half a microsecond to
 check."""
 MISLEADING_MAX = 2
-"""A search by time decodes at most this many batches whose header promises a record that they lack.
-After that, it returns the start of a batch."""
+"""A batch's header may claim a later timestamp than any of its records has. A search by time
+decodes at most this many such batches in vain. After that it trusts the next header, and returns
+the start of that batch."""
 RECORDS_MAX = 100_000
 """A search by time does not decode a batch with more records than this, and returns its start."""
 _SEARCH_BYTES = threshold(256 * 1024, tiny=(500,))
@@ -225,13 +227,16 @@ class TimeSearch:
         """Restart the search, for the largest timestamp at offsets `low` to `high` - 1."""
         self.low, self.high = low, high
         self.scanned, self.latest = low, -1
-        """`latest` is the largest timestamp found before offset `scanned`."""
+        """In a search for the largest timestamp, the records below offset `scanned` have been
+        examined, and `latest` is the largest timestamp among them, or -1."""
         self.passed = 0
-        """The wanted record is not before this offset."""
+        """A search for the first record at or after a timestamp has ruled out all records below
+        this offset."""
         self.misleading = self._bytes = 0
 
     def count(self, segment: BatchFile, header: BatchHeader) -> None:
-        """Count a searched batch. After _SEARCH_BYTES, raise WouldBlock to yield the event loop."""
+        """Count the bytes of a batch that a search by time has examined. After every _SEARCH_BYTES,
+        raise WouldBlock, so that the event loop can do other work before the search continues."""
         self._bytes += min(header.size, CHUNK_BYTES)
         if self._bytes >= _SEARCH_BYTES:
             self._bytes = 0
@@ -302,10 +307,11 @@ def latest_time(
 
 
 def _scan_part(segment: BatchFile, search: TimeSearch) -> None:
-    """Find the largest timestamp in a segment that is only partly in the searched range.
+    """Update `search` with the largest timestamp in a segment that is only partly in the searched
+    range of offsets.
 
-    The index has the largest timestamp before each point. That belongs to a record in the range,
-    unless a record before the range is as late.
+    Few batches have to be read, because each point of the sparse index has the largest timestamp
+    before it. That belongs to a record in the range, unless a record before the range is as late.
     """
     low, high = search.scanned, search.high
     far, far_latest = segment.size, segment.max_timestamp
@@ -326,7 +332,8 @@ def _scan_part(segment: BatchFile, search: TimeSearch) -> None:
 
 
 def _scan_batch(segment: BatchFile, position: int, header: BatchHeader, search: TimeSearch) -> int:
-    """Add a batch to the search. Return its largest timestamp, even of records before the range."""
+    """Update a search for the largest timestamp with those of a batch's records that are in its
+    range of offsets. Return the largest timestamp of the whole batch."""
     low = search.scanned
     latest = wanted = segment.latest_of(position, header)
     if header.next_offset > low:

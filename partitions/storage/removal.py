@@ -25,11 +25,12 @@ log = structlog.get_logger()
 
 STEP_US = 20_000
 STEP_FILES = threshold(64, tiny=(1,))
-"""A step of a removal ends after STEP_US, or after deleting this many files."""
+"""The background thread deletes files in steps, so that other jobs can run in between. A step ends
+after STEP_US, or after this many files."""
 STEPS_MAX = 100
-"""A removal job that has waited behind other jobs may run as long as they did, up to this many
-steps. Each trim queues a job of its own, so with one step for all of them, garbage would pile
-up."""
+"""If deleting files had to wait behind other jobs of the background thread, it may then run as long
+as it has waited, up to this many times STEP_US. Each advance of a log's start queues a sync job, so
+deletions would otherwise fall behind."""
 
 
 class UnusedFiles:
@@ -40,7 +41,7 @@ class UnusedFiles:
     def __init__(self, paths: Sequence[str]) -> None:
         self.paths = paths
         self.may_go = False
-        """The sync job sets this once a manifest without these files is durable. Until then a
+        """This is set once a `log.snapshot` that excludes these files is durable. Until then a
         restart needs them, so they must not be deleted."""
 
     def remove(self, fs: FileSystem) -> Iterator[None]:
@@ -81,8 +82,9 @@ class Remover:
         self.is_busy = False
 
     def add(self, garbage: UnusedFiles) -> None:
-        """Queue the deletion of closed files. The caller must offload the sync job that allows it
-        before the present callback of the event loop ends."""
+        """Queue the deletion of closed files. They are only deleted if a sync job has set
+        `garbage.may_go` by then, so the caller must submit that job before it returns to the event
+        loop."""
         if garbage.paths:
             self._add(garbage.paths[0], garbage.remove(self._fs), None)
 
@@ -97,8 +99,8 @@ class Remover:
             self._reactor.call_soon(self._begin)
 
     def _begin(self) -> None:
-        """Begin the queued removals with an empty job, which ends only after all earlier sync
-        jobs."""
+        """Begin the queued deletions. An empty job goes to the background thread first, so that
+        they start only after all earlier sync jobs have ended."""
         waiting, self._waiting = self._waiting, []
         self._steps = self._all(waiting)
         self._reactor.offload(_nothing, self._stepped, background=True)

@@ -1,6 +1,8 @@
-"""Computes where retention by age and size (`retention.ms`, `retention.bytes`) starts a log.
+"""Computes the log start offset that retention by age and size (`retention.ms`, `retention.bytes`)
+calls for.
 
-Nothing is deleted here. The log start moves when the Raft group has committed the trim.
+Nothing is deleted here. The log start moves when the Raft group has committed an entry with the new
+offset.
 """
 
 from __future__ import annotations

@@ -1,7 +1,8 @@
-"""Reads a log's files once, so that damage is found in data that nobody asks for.
+"""Reads all files of a log once, to find damage in data that nobody asks for.
 
-It reads as consumers do, with the same checks, and also each sidecar and index, and the manifest.
-The `.producers` files follow from these, and whoever finds one damaged does without it.
+It reads the batches as consumers do, with the same checks, and also each segment's `.raft` file,
+each index, and `log.snapshot`. The `.producers` files are left out: they can be rebuilt from the
+others, and a damaged one is ignored.
 """
 
 from __future__ import annotations
@@ -27,8 +28,8 @@ class LogScrub:
         self._end = log.end
         self._file: BatchFile | None = None
         self._position: int | None = None
-        """The current file's sidecar or index is verified up to this byte; None means
-        completely."""
+        """The current file's metadata (a segment's `.raft` file, or a compacted file's index) is
+        verified up to this byte; None means completely."""
         self._background = ColdReads()
         self._background.reactor = log.files.reactor
 
@@ -59,8 +60,8 @@ class LogScrub:
                 pool.drop(path)
 
     def _verify_manifest(self) -> int:
-        """Verify the manifest on the background thread, where no sync job can replace it
-        meanwhile."""
+        """Verify the checksum of `log.snapshot`, and return its size. That is done on the
+        background thread, so that no sync job can replace the file meanwhile."""
         if self._log.files.may_wait or self._background.reactor is None:
             return self._read_manifest()
         return self._background.read(MANIFEST_NAME, lambda: None, self._read_manifest)

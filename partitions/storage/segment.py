@@ -80,8 +80,8 @@ class BatchFile(ABC):
         self.size = 0
         self.max_timestamp = -1
         self.unchecked_bytes = 0
-        """Up to this position, records may have later timestamps than the index has; see
-        `time_check`."""
+        """The file's first this many bytes have yet to be checked for records whose timestamps are
+        later than their batch headers and the index say; see `time_check`."""
 
     @property
     @abstractmethod
@@ -102,7 +102,8 @@ class BatchFile(ABC):
         return self.files.get(self.log_path, create=True)
 
     def read(self, length: int, position: int) -> bytes:
-        """Read bytes of the file. Raises CorruptLog, and under `nowait` also WouldBlock."""
+        """Read bytes of the file. Raises CorruptLog if it is unreadable. Inside a
+        `FileCache.nowait` context, raises WouldBlock instead of waiting for the disk."""
         return self.files.read(self.log_path, length, position)
 
     def corrupt(self, position: int, text: str) -> Exception:
@@ -218,32 +219,37 @@ class Segment(BatchFile):
         self.last_index = start.previous_index
         self.side_size = 0
         self.described = 0
-        """The catalog (`log.catalog`) describes this many bytes of the sidecar."""
+        """The log's `log.catalog` file summarizes this many bytes of the segment's `.raft` file,
+        which a restart then need not read."""
         self.first_timestamp = -1
         """`segment.ms` counts from this timestamp of the first batch; -1 if there is none."""
         self.seen_ms = -1
         """This is when the broker first saw a batch in the segment, or -1. It replaces a missing
         `first_timestamp`."""
         self.times_saved = False
-        """This is true if the sidecar records that the index has the records' true timestamps."""
+        """This is true if the segment's `.raft` file has a TIMES record, which confirms that the
+        index has the records' real timestamps. A restart then need not check the batches for that
+        (`time_check`)."""
         self.next_point = 0
         """The first batch from this position on becomes the next index point."""
         self.reset_tail(self.first_index, FilePosition(0, self.base))
 
     def opening(self) -> list[bytes]:
-        """Return the first bytes of a new sidecar: the magic bytes and the START record."""
+        """Return the first bytes of a new segment's `.raft` file: the magic bytes and the START
+        record."""
         return [MAGIC_BYTES, *self.frames([self.start])]
 
     def frames(self, records: Sequence[Record]) -> list[bytes]:
-        """Encode records that the caller writes to the sidecar next, and add them to its
-        checksum."""
+        """Encode records for the segment's `.raft` file, and add them to the checksum that is kept
+        of it. The caller must append them to that file next."""
         frames = [encode(record, self.salt) for record in records]
         for record, frame in zip(records, frames, strict=True):
             self.tables.written(record, frame)
         return frames
 
     def seal(self) -> Seal:
-        """Return the sidecar record that marks the segment as complete at its present end."""
+        """Return the record for the segment's `.raft` file that marks the segment as complete at
+        its present end."""
         return Seal(self.last_index, self.end_offset, self.size, self.max_timestamp)
 
     def all_paths(self) -> tuple[str, str, str]:
@@ -271,7 +277,8 @@ class Segment(BatchFile):
     # --- the tail
 
     def reset_tail(self, index: int, file_position: FilePosition) -> None:
-        """Reset the tail to entry `index`, which starts (or will start) at `file_position`."""
+        """Empty the cache of the newest entries' file positions, and restart it at entry `index`,
+        which starts (or will start) at `file_position`."""
         self._tail_first = index
         self._tail_position = array("Q", (file_position.position,))
         self._tail_offset = array("Q", (file_position.offset,))
@@ -390,11 +397,13 @@ class Segment(BatchFile):
     # --- reading entries
 
     def entry(self, zero: ZeroEntry) -> Entry:
-        """Convert the sidecar's record of an entry without offsets back into a Raft entry."""
+        """Convert an entry without Kafka records, as the segment's `.raft` file stores it, back
+        into a Raft entry."""
         return Entry(zero.index, zero.term, zero.kind, zero.base, 0, zero.payload)
 
     def controls(self) -> list[Entry]:
-        """Return the CONTROL entries that must be applied again after a restart, in order."""
+        """Return the segment's CONTROL entries (commands to the log, such as moving its start) that
+        must be applied again after a restart, in order."""
         return [self.entry(zero) for zero in self.tables.kept if zero.kind is EntryKind.CONTROL]
 
     def read_from(self, low: int, high: int, max_bytes: int) -> list[Entry]:

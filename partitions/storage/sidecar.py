@@ -32,7 +32,8 @@ from raftlog.types import EntryKind
 
 MAGIC = b"QRaft\x00\x00\x01"
 RECORD_BYTES_MAX = 128 * 1024 * 1024
-"""A longer record counts as invalid. An entry without offsets is far smaller."""
+"""A record in a segment's `.raft` file counts as invalid if it claims to be longer than this. Real
+records are far smaller."""
 
 _FRAME = Struct("<IIB")
 FRAME_BYTES = _FRAME.size
@@ -48,11 +49,12 @@ START, ZERO, TERM, POINTS, TRUNCATE, SEAL, ABORTED, TIMES = range(1, 9)
 
 
 class Start(NamedTuple):
-    """The first record of a sidecar, which tells where in which log the segment begins."""
+    """The first record of a segment's `.raft` file. It identifies the log, and has the offset, Raft
+    index and term at which the segment begins."""
 
     birth: tuple[int, int]
-    """The index and term at which the log was created, or installed from a snapshot, identify
-    it."""
+    """This identifies the log: it is the Raft (index, term) at which the log was created, or
+    installed from a snapshot."""
     base: int
     previous_index: int
     previous_term: int
@@ -61,7 +63,8 @@ class Start(NamedTuple):
 
 
 class ZeroEntry(NamedTuple):
-    """A Raft entry that has no records and takes no offsets, such as a trim or a configuration."""
+    """A Raft entry that has no Kafka records and takes no offsets, such as a move of the log start
+    or a configuration. It is stored in the segment's `.raft` file, not among the batches."""
 
     index: int  # type: ignore[assignment]  # takes the name of tuple.index
     term: int
@@ -112,12 +115,14 @@ class Aborted(NamedTuple):
 
 
 class Times(NamedTuple):
-    """Records the true timestamps that a `time_check` has found. They replace those in the
-    sidecar's earlier records."""
+    """A record in a segment's `.raft` file which confirms that the index has the real timestamps of
+    the Kafka records, also where batch headers understate them. Any corrected values in it replace
+    those in earlier records of the file."""
 
     max_timestamp: int
     max_before: bytes
-    """This is the index's corrected column of timestamps; empty if the column is unchanged."""
+    """This has, for each point of the sparse index, the corrected largest timestamp before it;
+    empty if none needed a correction."""
 
 
 Record = Start | ZeroEntry | Term | Points | Truncate | Seal | Aborted | Times

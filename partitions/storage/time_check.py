@@ -1,8 +1,9 @@
-"""Finds the times of records that a file's index does not know.
+"""Corrects a file's index where batch headers understate their records' timestamps.
 
-Before feature level 5, brokers stored batches whose header hides the time of their records
-(`hides_time`), and indexed them by that header. So a file that was there at the start counts as
-young until its headers have been read once. From level 5 on, a segment's sidecar has the result.
+Some producers leave the largest timestamp in a batch's header unset (`hides_time`). Before feature
+level 5, brokers stored such batches as they were, and indexed them by that header. So retention
+does not delete a file by age that was there at the broker's start, until this check has read its
+headers. From level 5 on, the result is saved in a segment's `.raft` file.
 """
 
 from __future__ import annotations
@@ -20,7 +21,8 @@ STEP_RECORDS = threshold(20_000, tiny=(2,))
 
 
 class TimeCheck:
-    """Checks one file's timestamps in steps: `read` on a storage thread, then `apply` on the
+    """Finds the records in one file whose timestamps are later than their batch headers say, and
+    corrects the index. It works in steps: `read` on a storage thread, then `apply` on the event
     loop."""
 
     def __init__(self, file: BatchFile) -> None:
@@ -28,13 +30,13 @@ class TimeCheck:
         self._end = file.unchecked_bytes
         self._position = self._reached = 0
         self._latest = -1
-        """This is the largest timestamp so far among batches whose header hides their records'
-        time."""
+        """This is the largest record timestamp so far in those batches whose header does not state
+        it, and which therefore had to be decoded."""
         self._is_wrong = False
         """This is true once a record was found that is later than its batch's header claims."""
         self._found = [(0, -1)]
-        """These pairs have each position in this step at which `_latest` rose, and its new
-        value."""
+        """This has a (byte position, timestamp) pair for each batch in this step that has raised
+        the largest timestamp found so far."""
 
     @property
     def is_over(self) -> bool:
@@ -50,8 +52,8 @@ class TimeCheck:
             handle.close()
 
     def _read(self, handle: File, begin: int) -> int:
-        """Returns the position after the last batch read. Damage ends the check: it is reported
-        when the batch is served."""
+        """Examine the timestamps of the next batches from byte `begin` on, and return the position
+        after them. Damage just ends the check: it is reported when the batch is served."""
         data = handle.pread(min(STEP_BYTES, self._end - begin), begin)
         at = records = 0
         while at + HEADER_BYTES <= len(data) and records < STEP_RECORDS:
@@ -70,8 +72,8 @@ class TimeCheck:
         return begin + at if at else self._end
 
     def apply(self) -> None:
-        """Correct the file's index by what `read` has found. May read the sidecar, before it
-        changes anything."""
+        """Correct the file's index with the timestamps that `read` has found. This may have to read
+        the segment's `.raft` file, and raise WouldBlock, but only before it changes anything."""
         if self.is_over:
             return
         file, is_last = self.file, self._reached >= self._end

@@ -1,8 +1,9 @@
-"""The writes to one segment that wait for a thread, which writes them past the page cache.
+"""Queues appends to a segment, which a storage thread then writes with direct I/O, bypassing the
+page cache.
 
 A large append is queued if a sync of its file follows anyway, and that sync writes it first. A
 direct write locks the file while the device works, so all later appends queue behind it, until the
-queue is empty. To a crash, queued bytes are like any that were not synced.
+queue is empty. In a crash, queued bytes are lost like any others that were not synced.
 """
 
 from __future__ import annotations
@@ -32,7 +33,8 @@ class WriteQueue:
         self._file = file
         self._buffers: list[Buffer] = []
         self._direct = 0
-        """A sync is due for this many of the first buffers, and will write them."""
+        """The first this many queued buffers will be written by a sync that is already requested.
+        No sync is due yet for those after them."""
         self.start = self.end = 0
         """The file's bytes from `start` to `end` are still in the queue."""
         self._changing = Lock()

@@ -1,4 +1,5 @@
-"""Finds what a log can compact, and whether the result still fits."""
+"""Selects the files that a compaction of a log would read, and checks afterwards that the log still
+has those files, so that the new ones can replace them."""
 
 from __future__ import annotations
 

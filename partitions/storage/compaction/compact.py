@@ -87,7 +87,8 @@ class _Rounds:
         self._records_read = 0
 
     def run(self) -> None:
-        """Compact as much as fits in the key map."""
+        """Run one round of the compaction, which covers as much of the dirty part as the map of
+        keys can hold."""
         job = self._job
         latest = LatestPositions(self._dirty_from)
         if latest.read(self._keyed_batches(), job.key_map_bytes):

@@ -24,7 +24,8 @@ from raftlog.seams import File
 from raftlog.thresholds import threshold
 
 _NEAR_BYTES = 2 * INTERVAL_BYTES
-"""A read takes this many extra bytes on each side, which hold most of the headers to check."""
+"""A read of a compacted file takes this many extra bytes on each side. It has to verify all batch
+headers between the surrounding index entries, and so gets most of them in the same read."""
 _HEADERS_MAX = threshold(2048, tiny=(2,))
 """A read ends after checking this many headers: each takes the event loop half a microsecond."""
 
@@ -44,7 +45,8 @@ class CompactedFile(BatchFile):
         self.size = segment.size
         self.max_timestamp = segment.max_timestamp
         self.hides_times = False
-        """This is true if a `time_check` has found records that are later than the index says."""
+        """This is true if a `TimeCheck` has found records in the file whose timestamps are later
+        than its index says, so that look-ups by time may miss them."""
 
     @property
     def file(self) -> File:
@@ -56,8 +58,11 @@ class CompactedFile(BatchFile):
         return self.files.tables.get(self, self.read_index)
 
     def read_index(self) -> FileIndex:
-        """Read the index from the disk, bypassing the cache. If it is damaged, request a repair,
-        and raise WouldBlock under `nowait` or CorruptLog otherwise."""
+        """Read the file's index from the disk, bypassing the cache.
+
+        If it is damaged, request its repair, and raise CorruptLog. Inside `FileCache.nowait`, raise
+        WouldBlock instead, so that the client retries.
+        """
         data = self.files.read(self.index_path, self.files.size(self.index_path), 0)
         try:
             return decode_index(data, self.index_path)

@@ -30,7 +30,8 @@ CHECKED_BYTES = _CHECKED.size
 
 
 class FileIndex(NamedTuple):
-    """The decoded index of a compacted file: its points, and the checksums of its batch headers."""
+    """The decoded index of a compacted file: a sparse index of its batches, and checksums of their
+    headers."""
 
     points: SparseIndex
     last_checksum: int

@@ -44,9 +44,10 @@ class CompactionJob(NamedTuple):
 
 
 class CompactedSegment(NamedTuple):
-    """A compacted file for the offsets `base` to `end` - 1, most of them without a record.
+    """Describes a file that compaction has written for the offsets `base` to `end` - 1. Most of
+    those offsets may have no record any more.
 
-    Its batches have the leader epochs and offsets of the original ones. Beside it is its index, see
+    Its batches keep their original leader epochs and offsets. Beside it is its index, see
     `partitions.storage.compaction.index`.
     """
 

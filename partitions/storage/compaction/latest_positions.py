@@ -23,8 +23,9 @@ _NEVER = 1 << 62
 
 
 class LatestPositions:
-    """Maps each key to its last position, from the start of the log's dirty part to offset
-    `end`."""
+    """Maps each key to the position of its latest record, among the records from the start of the
+    log's dirty part to offset `end`. A position is a batch's base offset plus the record's number
+    in the batch."""
 
     def __init__(self, start: int) -> None:
         self.end = start

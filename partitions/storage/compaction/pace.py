@@ -10,7 +10,8 @@ from raftlog.volumes import usable_bytes
 
 
 class CompactionPace:
-    """Sleeps as long as the bytes should have taken, so that the rate is below its limit."""
+    """Throttles a compaction: for each read or write, it sleeps as long as those bytes would take
+    at the allowed rate."""
 
     def __init__(
         self,

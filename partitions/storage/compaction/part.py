@@ -1,7 +1,8 @@
-"""The compacted part of a log: the files below its first segment.
+"""Tracks the compacted part of a log: the files that compaction has written, which precede the
+log's first segment.
 
-The log's manifest lists them, and is replaced atomically; files that it no longer lists are removed
-after that, or once no follower receives them any more.
+The log's manifest (`log.snapshot`) lists them, and is replaced atomically. Files that it no longer
+lists are deleted after that, or once no follower receives them any more.
 """
 
 from __future__ import annotations
@@ -16,7 +17,8 @@ from partitions.storage.files import FileCache
 
 
 class CompactedPart:
-    """The compacted files of one log, and those that a compaction or a snapshot adds."""
+    """Tracks which compacted files one log uses, which compaction is running, and which files wait
+    to be deleted."""
 
     __slots__ = (
         "files",
@@ -31,8 +33,8 @@ class CompactedPart:
     def __init__(
         self, files: FileCache, path: str, found: Sequence[CompactedFile], generation: int = 0
     ) -> None:
-        """`found`: the files that the manifest lists; the opening of the log has removed all
-        others. `generation`: the last one that was used."""
+        """Track the compacted files `found` in the log's directory `path`, which must have no
+        others. `generation` is the last number that was used to make their names unique."""
         self.files = list(found)
         """These are the compacted files in use, oldest first, without gaps between their
         offsets."""
@@ -45,9 +47,11 @@ class CompactedPart:
         """These are the paths of files that are no longer needed, and wait to be deleted."""
         listed = [generation_of(each.segment.name) or 0 for each in found]
         self.generation = max([generation, *listed])
-        """This is the highest generation that a file name has used. Names are never used twice."""
+        """Each compaction or received snapshot puts a new number, its generation, in the names of
+        its files, so that no name is used twice. This is the highest one so far."""
         self._running = -1
-        """Only the result of the compaction with this generation is accepted; -1 for none."""
+        """This is the number (`CompactionJob.generation`) of the running compaction, whose result
+        alone is accepted; -1 if none is running."""
 
     @property
     def segments(self) -> tuple[CompactedSegment, ...]:
@@ -66,7 +70,8 @@ class CompactedPart:
 
     @property
     def hides_times(self) -> bool:
-        """Whether look-ups by time miss records until a compaction has rewritten the files."""
+        """Whether a compacted file has records with later timestamps than its index says. Look-ups
+        by time may miss those until a compaction has rewritten the file."""
         return any(each.hides_times for each in self.files)
 
     @property
@@ -77,14 +82,14 @@ class CompactedPart:
     # --- changes
 
     def new_generation(self, now_ms: int = 0) -> int:
-        """Return an unused number for the names of new files. With `now_ms`, no earlier process has
-        used it either."""
+        """Return an unused number for the names of new compacted files. It is at least `now_ms`, so
+        that passing the current time also avoids the numbers of earlier broker processes."""
         self.generation = max(self.generation + 1, now_ms)
         return self.generation
 
     def begin(self, now_ms: int) -> int:
-        """Register a new compaction, and return its generation. Results of earlier ones are
-        refused."""
+        """Register a new compaction, and return the unique number (generation) for the names of its
+        files. Results of earlier compactions are refused from now on."""
         self._running = self.new_generation(now_ms)
         return self._running
 
@@ -122,7 +127,8 @@ class CompactedPart:
     # --- removal
 
     def add_garbage(self, paths: Sequence[str]) -> None:
-        """Mark files for deletion that no manifest has ever listed."""
+        """Mark for deletion files that were never part of the log, such as those of an abandoned
+        snapshot."""
         self._garbage += paths
 
     def garbage(self) -> list[str]:
@@ -132,7 +138,8 @@ class CompactedPart:
         return [path for path in self._garbage if path not in sent]
 
     def take_garbage(self) -> list[str]:
-        """Return and forget the paths to delete once a manifest without them is durable."""
+        """Return and forget the paths that are marked for deletion. The caller may delete them once
+        a `log.snapshot` that does not list them is durable."""
         taken = self.garbage()
         self._garbage = sorted(set(self._garbage).difference(taken))
         return taken

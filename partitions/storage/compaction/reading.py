@@ -52,7 +52,9 @@ class CompactionReader:
             self._compare(source, index)
 
     def _compare(self, source: CompactionSource, index: IndexBuilder) -> None:
-        """Compare what was read with the index, which has a checksum of the offsets."""
+        """Raise CorruptLog unless `index`, which was built from the batches just read, equals the
+        compacted file's stored index. That verifies the batches' offsets, which their CRCs do not
+        cover."""
         file = self._fs.open(index_name(source.path))
         try:
             if file.pread(file.size(), 0) != index.encode():

@@ -30,8 +30,12 @@ class FileReceiver:
         segments: Sequence[CompactedSegment],
         epochs: Sequence[tuple[int, int]],
     ) -> None:
-        """`write` takes a file's name, bytes and their position. `segments` are the leader's files,
-        and `epochs` the pairs of leader epoch and start offset of their batches."""
+        """Prepare to receive the leader's compacted files, which `segments` describe.
+
+        `write(name, data, position)` writes to a local file, and `generation` makes the local names
+        unique. `epochs` are the (leader epoch, start offset) pairs against which the batches are
+        checked.
+        """
         self._write = write
         self._generation = generation
         self._missing = list(reversed(segments))
@@ -41,7 +45,8 @@ class FileReceiver:
         self._start()
 
     def _start(self) -> None:
-        """Start the next file, and complete those without batches."""
+        """Begin to receive the next file. Empty files get no bytes, so they are completed at
+        once."""
         while self._missing:
             segment = self._missing[-1]
             self._batches = _Batches(segment, self._epochs)
@@ -83,7 +88,8 @@ class FileReceiver:
 
 
 class _Batches:
-    """Checks the batches of one file, whose bytes may be cut anywhere."""
+    """Checks the batches of one received file, which arrives in parts that may end in the middle of
+    a batch."""
 
     def __init__(self, segment: CompactedSegment, epochs: Sequence[tuple[int, int]]) -> None:
         self.received = 0

@@ -55,8 +55,8 @@ class SnapshotStream:
         return self.meta, b"", True
 
     def _checked(self, file: CompactedFile, position: int, max_bytes: int) -> Buffer:
-        """Return checked whole batches from `position` on, or a part of a batch above
-        `max_bytes`."""
+        """Read and verify the whole batches from byte `position` on that fit in `max_bytes`. A
+        batch that is larger than that is returned in parts, one per call."""
         start = file.batch_at(position)
         if start.position == position:
             checked = check_batches(file, self._epochs, start, max_bytes)

@@ -13,10 +13,11 @@ from raftlog.thresholds import threshold
 from raftlog.types import Buffer
 
 BUFFER_BYTES = threshold(256 * 1024, tiny=(300,))
-"""This many bytes are written and synced together. Larger syncs delay the write-ahead log's."""
+"""A compaction syncs its new file after every this many bytes. Larger syncs would delay those of
+the write-ahead log."""
 GAP_MAX = SPAN_MAX // 8
-"""An empty batch is written after about this many offsets without a batch. A file's offsets include
-the gap before the next file, and must stay within SPAN_MAX."""
+"""Where a compaction removes about this many offsets in a row, it writes an empty batch. A file's
+range of offsets includes the gap before the next file, and could otherwise exceed SPAN_MAX."""
 
 
 class CompactionWriter:
@@ -100,7 +101,8 @@ class CompactionWriter:
         )
 
     def finish(self, end: int) -> tuple[CompactedSegment, ...]:
-        """Complete the last file, and make all names durable."""
+        """Complete the last file, whose offsets end at `end`, and sync the directory. Return the
+        descriptions of all new files."""
         self.end(end)
         self._fs.sync_directory(self._directory)
         return tuple(self._segments)

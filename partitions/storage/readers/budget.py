@@ -1,7 +1,7 @@
-"""Lets reads take turns with each other, and with all other work of the event loop.
+"""Keeps reads from monopolizing the event loop.
 
-Reading and checking bytes costs time even if they are in memory. After TURN_BYTES, whoever can wait
-does so until the loop has served its sockets and timers.
+Reading and checking bytes costs time even if they are in memory. So after TURN_BYTES, further reads
+are postponed, where possible, until the loop has served its sockets and timers.
 """
 
 from __future__ import annotations
@@ -14,7 +14,8 @@ from raftlog.thresholds import threshold
 
 TURN_BYTES = threshold(512 * 1024, tiny=(20000,))
 CALL_BYTES = 8 * 1024
-"""Each callback counts as this many bytes against the budget, in addition to its reads."""
+"""Each postponed read counts as this many bytes, in addition to those that it reads, against the
+limit for one iteration of the event loop."""
 
 
 class ReadBudget:
@@ -35,11 +36,13 @@ class ReadBudget:
 
     @property
     def is_over(self) -> bool:
-        """Whether the budget is used up, so that further reads should be postponed with `later`."""
+        """Whether this iteration of the event loop has read as many bytes as it may, so that
+        further reads should be postponed with `later`."""
         return self.spent >= TURN_BYTES
 
     def spend(self, size: int) -> None:
-        """Count `size` bytes that were read against the budget."""
+        """Count `size` bytes that were read against the limit for this iteration of the event
+        loop."""
         if self.spent < TURN_BYTES <= self.spent + size and not self._is_due:
             self._reactor.call_soon(self._end_turn)
         self.spent += size
@@ -49,8 +52,9 @@ class ReadBudget:
             self.spent = 0
 
     def later(self, callback: Callable[[], None], *, from_disk: bool = False) -> None:
-        """Run `callback` in a later pass of the event loop, within the budget. Operations that have
-        waited for the disk (`from_disk`) have a queue and a budget of their own."""
+        """Run `callback` in a later iteration of the event loop that has not reached its limit of
+        read bytes. Operations that have waited for the disk (`from_disk`) have a queue and a limit
+        of their own."""
         self._queues[from_disk].append(callback)
         self._schedule()
 

@@ -1,8 +1,9 @@
-"""The blocks of files that are being read or were read lately, within a limit of bytes.
+"""Caches the data that threads have read from partition files, within a limit of bytes.
 
-A block is a run of chunks. Each chunk of a file belongs to at most one block, the newest. Files
-only grow, or all their blocks are dropped; so a block that met the end of its file is right as far
-as it goes.
+Files are divided into *chunks* of equal size, and a *block* is the result of one read of
+consecutive chunks. Each chunk belongs to at most one block, the newest. A file either grows or has
+all its blocks dropped, so a block that was cut short by the end of its file stays valid for the
+bytes that it has.
 """
 
 from __future__ import annotations
@@ -15,7 +16,8 @@ from raftlog.errors import CorruptLog
 from raftlog.thresholds import threshold
 
 STREAMS_MAX = threshold(8192, tiny=(2,))
-"""The ends of this many blocks are remembered, to detect sequential reads."""
+"""The end positions of this many recent disk reads are remembered. A read that begins at one of
+them counts as sequential."""
 SAMPLE_CHUNKS = threshold(16, tiny=(1,))
 SAMPLES_MAX = threshold(1024, tiny=(2,))
 """To detect data that is read twice, every SAMPLE_CHUNKS-th chunk is remembered, up to this
@@ -47,8 +49,8 @@ class ReadBlock(AwaitedRange):
         self.size = (stop - first) * chunk_bytes
         """This is the number of bytes to read, and after the read the number that was read."""
         self.run = run
-        """This counts the chunks directly before the block that were read from the disk in
-        sequence."""
+        """This counts the chunks of the file that were read from the disk in sequence, right before
+        this read. A high count triggers read-ahead."""
         self.data: bytes | None = None
         self.error: CorruptLog | None = None
         self.is_dropped = False
@@ -63,7 +65,8 @@ class ReadBlock(AwaitedRange):
 
 
 class ReadBuffer(Eviction[ReadBlock]):
-    """Holds the read pool's blocks, by path and chunk number."""
+    """Holds the disk reads that are pending or have finished recently (`ReadBlock`), by file path
+    and chunk number."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -72,8 +75,8 @@ class ReadBuffer(Eviction[ReadBlock]):
         self._samples: OrderedDict[tuple[str, int], None] = OrderedDict()
 
     def add(self, path: str, first: int, stop: int, chunk_bytes: int) -> ReadBlock:
-        """Add an unread block of chunks `first` to `stop` - 1. It ends early where another block
-        begins."""
+        """Register and return a pending disk read of a file's chunks `first` to `stop` - 1. It is
+        shortened so that it ends where another registered read begins."""
         chunks = self.files.setdefault(path, {})
         stop = next((number for number in range(first + 1, stop) if number in chunks), stop)
         before = chunks.get(first - 1)
@@ -118,7 +121,8 @@ class ReadBuffer(Eviction[ReadBlock]):
         return iter([*self._spent, *self._unread])
 
     def remove(self, block: ReadBlock) -> None:
-        """Forget a block. The bytes of a running one count until its thread is done."""
+        """Drop a disk read and its data from the buffer. If a thread is still reading it, its bytes
+        count against the memory limit until that thread is done."""
         block.is_dropped = True
         if block in self._spent or block in self._unread:
             self._unlist(block)

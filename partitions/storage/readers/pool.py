@@ -1,8 +1,10 @@
-"""The pool of readers: which blocks are read, in which order, and who waits for them.
+"""Runs the threads that read partition files for the event loop, and decides the order of their
+reads.
 
-Two queues take turns: one for clients, and one for urgent reads and for operations that have begun.
-Read-ahead only uses what these leave. A thread opens and closes the file itself, so its descriptor
-is never closed under it. Everything but `_Job` runs on the event loop.
+Reads are taken alternately from two queues. One has clients' new reads. The other has urgent reads,
+and those of operations that already hold data from an earlier read. Read-ahead only uses the
+capacity that is left. A thread opens and closes the file itself, so its descriptor is never closed
+under it. Everything but `_Job` runs on the event loop.
 """
 
 from __future__ import annotations
@@ -30,7 +32,8 @@ AHEAD_CHUNKS_MIN, AHEAD_CHUNKS_MAX = 8, 64
 THREADS_MAX = 64
 QUEUED_MAX = 20_000
 HELD_BYTES_MAX = 256 * 1024 * 1024
-"""One operation may protect this many bytes from eviction, which is more than the largest batch."""
+"""While a read operation waits for more data, at most this many bytes that it has already read are
+kept from eviction. That is more than the largest batch."""
 IDLE_US = 10_000_000
 """A block that is not used for this time is freed."""
 
@@ -54,7 +57,7 @@ class ReadCounters:
     reads_ahead: int = 0
     read_bytes: int = 0
     failures: int = 0
-    """This counts the waits that ended with a retriable error."""
+    """This counts the reads that failed with a retriable error, such as a timeout."""
 
 
 class _Job:
@@ -93,8 +96,8 @@ class ReadPool:
         self.budget = ReadBudget(reactor)
         self.running = 0
         self.used: list[ReadBlock] = []
-        """These are the blocks that the current operation has read from; `FileCache.nowait` clears
-        them."""
+        """These are the buffered blocks that the current read operation has used. They are kept
+        from eviction if it has to wait for more. Leaving `FileCache.nowait` clears the list."""
         self.on_opened: Callable[[str], None] = lambda path: None
         """This is called with the path of each file that a thread has read."""
         self.before_read: Callable[[str], None] = lambda path: None
@@ -186,7 +189,8 @@ class ReadPool:
         return data
 
     def missing(self, path: str, at: int, end: int) -> WouldBlock:
-        """Return the WouldBlock whose wait reads bytes `at` to `end` of a file from the disk."""
+        """Return the WouldBlock to raise because bytes `at` to `end` of a file are not in memory.
+        Waiting on it makes a thread read them from the disk."""
         has_begun = any(block.waking for block in self.used)
         held = list(dict.fromkeys(self.used)) if has_begun else []
         if sum(block.size for block in held) > HELD_BYTES_MAX:
@@ -195,8 +199,8 @@ class ReadPool:
         return WouldBlock(partial(self._wait, path, at // unit, -(-end // unit), held))
 
     def refusal(self, text: str) -> WouldBlock:
-        """Return a WouldBlock whose wait fails with `text` after a pause, so that the client
-        retries."""
+        """Return a WouldBlock to raise for a read that cannot be served now. Waiting on it fails
+        with the retriable error `text` after a pause."""
         return WouldBlock(lambda callback, urgent: self._waits.fail_later(callback, text))
 
     def drop(self, path: str) -> None:

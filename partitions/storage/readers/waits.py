@@ -29,13 +29,15 @@ class AwaitedRange:
 
     def __init__(self, asked_us: int = 0) -> None:
         self.asked_us = asked_us
-        """This is the time at which the range was last requested, or arrived."""
+        """This is the time at which these bytes were last requested or used, or arrived. Bytes that
+        stay unused for too long are freed."""
         self.waits: dict[ReadWait, None] = {}
         self.holders = 0
         """This counts the operations that need the range for their retry. While any do, it is not
         evicted."""
         self.waking = 0
-        """This counts the holding operations that are being retried right now."""
+        """This counts the read operations that have waited with these bytes held in memory, and are
+        being retried right now."""
 
     @property
     def name(self) -> str:
@@ -63,7 +65,8 @@ class ReadWait:
 
 
 class Waits:
-    """The operations that wait for one reader. Each callback runs once, unless it is cancelled."""
+    """Tracks the read operations that wait for data from one source: the disk, or the object store.
+    The callback of each runs once, unless it is cancelled."""
 
     def __init__(
         self,
@@ -76,11 +79,15 @@ class Waits:
         on_release: Callable[[], None],
         on_sweep: Callable[[int], bool],
     ) -> None:
-        """`on_failure(reason)` is called for each wait that fails, and `on_release()` when an
-        operation has let go of its data. `on_sweep(now_us)` frees unused data, and returns whether
-        another sweep is needed."""
+        """Create an empty set of waiting read operations, each of which fails after `timeout_us()`.
+
+        `on_failure(reason)` is called for each that fails, and `on_release()` when one no longer
+        needs its cached data. `on_sweep(now_us)` is called periodically to free unused data, and
+        returns whether it must be called again.
+        """
         self.woken = 0
-        """This counts the waits that have ended, and whose operations still hold their data."""
+        """This counts the read operations whose data has arrived, but whose retry has not finished.
+        Their data cannot be evicted yet."""
         self._reactor = reactor
         self._budget = budget
         self._from_disk = from_disk
@@ -118,7 +125,8 @@ class Waits:
             self._end(wait, failure)
 
     def fail_later(self, callback: ReadDone, reason: str) -> None:
-        """Give an operation ReadFailed, after a pause."""
+        """Fail a read operation: call its `callback` with ReadFailed, after a pause that prevents a
+        tight loop of retries."""
         self._on_failure(reason)
         failed = partial(self._budget.later, partial(callback, ReadFailed(reason)))
         self._reactor.call_at(self._reactor.now_us() + FAILURE_US, failed)
@@ -139,8 +147,8 @@ class Waits:
             self._budget.later(partial(self._call, wait), from_disk=self._from_disk)
 
     def _call(self, wait: ReadWait) -> None:
-        """Run the callback, which retries the operation at once or in a deferred call. The held
-        data is released only after those calls."""
+        """Call back a read operation whose data has arrived, so that it is retried. The retry may
+        run in a deferred call, so the data stays protected from eviction until those have run."""
         for each in wait.held:
             each.waking += 1
         wait.callback(None)
@@ -176,15 +184,17 @@ class Eviction(Generic[A]):
         """This counts the bytes that are being read, or have arrived."""
         self._unread: OrderedDict[A, None] = OrderedDict()
         self._spent: OrderedDict[A, None] = OrderedDict()
-        """Data that has arrived is in `_unread`, or in `_spent` once it was read to its end. Both
-        have the least recently used first."""
+        """Cached data is in `_spent` once a consumer has read it to its end, and is then evicted
+        first. Until then it is in `_unread`. Both have the least recently used first."""
 
     def remove(self, item: A) -> None:
         """Forget `item`, and free its memory."""
         raise NotImplementedError
 
     def shrink(self, size: int, *, unread_too: bool) -> bool:
-        """Evict data that nobody holds, down to `size` bytes; False if that is not enough."""
+        """Evict data that no waiting operation needs, until at most `size` bytes are left, and
+        return whether that was reached. Data that was not read to its end is only evicted with
+        `unread_too`."""
         for items in (self._spent, self._unread) if unread_too else (self._spent,):
             left, evicted = self.size, []
             for item in items:

@@ -16,7 +16,8 @@ from partitions.storage.remote.segments import RemoteSegment
 INDEX = -1
 """This chunk number stands for a segment's index object."""
 PIECE_BYTES = 1024
-"""Each piece counts this many bytes against the cache's limit, in addition to its content."""
+"""Each cached chunk or index of a remote segment counts this many bytes of overhead against the
+cache's limit, in addition to its content."""
 
 
 class CachedPiece(AwaitedRange):
@@ -53,12 +54,13 @@ class CachedPiece(AwaitedRange):
 
     @property
     def name(self) -> str:
-        """The key of the object that this piece is part of."""
+        """The key of the object from which this chunk or index is read."""
         return self.segment.index_key if self.number == INDEX else self.segment.data_key
 
     @property
     def memory_bytes(self) -> int:
-        """The bytes that the piece counts against the cache's limit, from its request on."""
+        """The bytes that this chunk or index counts against the cache's limit, from the moment it
+        is requested."""
         return self.length + PIECE_BYTES
 
     @property
@@ -68,14 +70,16 @@ class CachedPiece(AwaitedRange):
 
 
 class PieceCache(Eviction[CachedPiece]):
-    """Caches pieces of remote segments, by segment and chunk number."""
+    """Caches the chunks and indexes (together: pieces) of remote segments, by segment and chunk
+    number."""
 
     def __init__(self) -> None:
         super().__init__()
         self.pieces: dict[tuple[RemoteSegment, int], CachedPiece] = {}
 
     def add(self, piece: CachedPiece) -> CachedPiece:
-        """Register and return a piece that has not been requested yet."""
+        """Register and return a cache entry for a chunk or index that has not been requested
+        yet."""
         self.pieces[piece.segment, piece.number] = piece
         return piece
 
@@ -85,7 +89,8 @@ class PieceCache(Eviction[CachedPiece]):
         self._use(piece, now_us, is_spent=to_end)
 
     def give_up(self, folder: str) -> None:
-        """Make all pieces of the partition with this folder the first to be evicted."""
+        """Make all cached data of one partition, given by its folder in the object store, the first
+        to be evicted."""
         for piece in [each for each in self._unread if each.segment.prefix == folder]:
             del self._unread[piece]
             self._spent[piece] = None
@@ -107,13 +112,13 @@ class PieceCache(Eviction[CachedPiece]):
                     self.remove(piece)
 
     def empty(self, piece: CachedPiece) -> None:
-        """Free a piece's content."""
+        """Free the data of a cached chunk or index, but keep its entry in the cache."""
         if piece.is_there:
             self._unlist(piece)
             self.size -= piece.memory_bytes
             piece.data = piece.index = None
 
     def remove(self, piece: CachedPiece) -> None:
-        """Forget a piece for which no request is running."""
+        """Drop a chunk or index from the cache. No request for it may be running."""
         self.empty(piece)
         del self.pieces[piece.segment, piece.number]

@@ -1,4 +1,5 @@
-"""Where things are below the cluster's URL: `<cluster id>/<topic id>/<partition>/`.
+"""Builds the keys of folders in the object store: `<cluster id>/<topic id>/<partition>/`, below the
+cluster's URL.
 
 Clusters may share a URL, and a topic that is created again has another id, so no two partitions
 ever share a folder.
@@ -41,13 +42,17 @@ def partition_of(prefix: str) -> tuple[bytes, int]:
 
 
 def keep_key(prefix: str) -> str:
-    """Return the key of the marker that protects a partition's folder when its topic is deleted.
-    The marker is in the topic's folder, and is listed after all partitions."""
+    """Return the key of the marker object that keeps a topic's objects from being deleted with the
+    topic. A partition's leader writes it if it finds another cluster's objects in its folder
+    `prefix`.
+
+    The marker is in the topic's folder, and is listed after all partitions.
+    """
     topic, _, partition = prefix.rpartition("/")
     return f"{topic}/{KEEP}{partition}"
 
 
 def marker_key(cluster_id: str) -> str:
-    """Return the key of the object which records that the brokers have proven to share this
-    store."""
+    """Return the key of the object which records that a check has shown that all brokers of the
+    cluster reach the same object store."""
     return f"{cluster_prefix(cluster_id)}/cluster"

@@ -1,9 +1,11 @@
-"""The index object of a remote segment: all that reading its batches needs.
+"""Encodes and decodes the index object of a remote segment, which has all that is needed to read
+and verify its batches.
 
 Layout, little-endian: `_HEAD`; the CRC32C of each CHUNK_BYTES of the batches; the columns of a
 `SparseIndex`; (leader epoch, start offset) pairs; the fields of the aborted transactions that have
-records in the segment, wherever their markers are. The segment's description has the size and the
-CRC32C of all this. So an entry vouches for the index, and the index for every byte of the batches.
+records in the segment, wherever their markers are. The log entry that adds the segment
+(`RemoteSegment`) has the size and the CRC32C of all this. So the log vouches for the index, and the
+index for every byte of the batches.
 """
 
 from __future__ import annotations

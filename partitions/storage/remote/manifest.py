@@ -1,16 +1,18 @@
-"""A partition's manifest in the object store: all that a restore needs without the cluster.
+"""Writes and reads a partition's manifest in the object store: the list of its segments, and all
+else that a restore needs without the cluster.
 
-A *head*, `manifest-<term>-<number>`, has the topic, the log start and the newest segments. It is
-never changed: the leader writes the next one, and the highest name counts. So nothing that a
-deposed leader writes, however late, takes the place of its successor's. If the folder has a head of
-another history that is not lower, the leader keeps that head's term, and has its own in the high
-bits of the number.
+A manifest's root object, its *head*, is `manifest-<term>-<number>`. It has the topic, the log start
+and the newest segments. It is never changed: the leader writes the next one, and the highest name
+counts. So nothing that a deposed leader writes, however late, takes the place of its successor's.
+The folder may already have a higher head, from a diverged copy of the log. To get above that, the
+leader uses that head's term in its names, and puts its own term in the high bits of the number.
 
-Older segments are in *pages*, which link backwards, so a change costs the same at any length of the
-log. A page is named after its last segment, and is removed with it. Whoever writes a page has seen
-the one before it stored, and it only has committed facts: so any leader's page serves any other.
+Older segments are listed in further objects, *pages*, which link backwards, so a change costs the
+same at any length of the log. A page is named after its last segment, and is deleted with it. It
+lists only committed segments, and is written only after the page before it is stored. So any leader
+can reuse another's pages.
 
-Both are MAGIC, the CRC of the rest, and a CBOR map.
+Heads and pages consist of MAGIC, the CRC of the rest, and a CBOR map.
 """
 
 from __future__ import annotations
@@ -45,13 +47,16 @@ from raftlog.untrusted_cbor import decode_stored
 
 MAGIC: Final = b"QTier\x00\x00\x01"
 HEADS: Final = "manifest-"
-"""The names of manifest heads begin with this, so they are listed after all other objects."""
+"""The name of a manifest's root object (its head) begins with this. So it is listed after the
+segments' objects, whose names begin with digits."""
 PAGE_SEGMENTS = threshold(256, tiny=(2, 5))
 OBJECT_BYTES_MAX: Final = 4 * 1024 * 1024
 ATTEMPTS_MAX: Final = 5
-"""A reader tries this often if the leader replaces the head between the listing and the read."""
+"""Reading a manifest takes a listing, and then a read of the newest root object. That is tried this
+often, since the leader may replace the object in between."""
 Head = tuple[int, int]
-"""A manifest's head is identified and ordered by the term and the number in its name."""
+"""The (term, number) in the name of a manifest's root object, its head. Of several in a folder, the
+highest is the valid one."""
 _TERM_SHIFT: Final = 32
 _CONTESTED: Final = 1 << 31
 _HEAD = re.compile(rf"{HEADS}([0-9]{{10}})-([0-9]{{20}})")
@@ -118,7 +123,9 @@ def parse_head(key: str) -> Head | None:
 
 
 def is_contested(head: Head) -> bool:
-    """Return whether the head's writer has taken the folder back from another cluster."""
+    """Return whether the name of a manifest's root object has the flag that its writer sets
+    after finding another cluster's manifest in the folder. The flag makes that cluster stop its
+    uploads."""
     return bool(head[1] & _CONTESTED)
 
 
@@ -137,11 +144,13 @@ class ManifestWriter:
         self, store: ObjectStore, prefix: str, term: int, page_segments: int | None = None
     ) -> None:
         self.head = (term, 0)
-        """This is the last head that is known to be stored. It is only valid if `has_written`."""
+        """This is the (term, number) in the name of the last manifest that this writer has stored
+        successfully. It is only valid if `has_written`."""
         self.has_written = False
         self._term = term
         self._tried = self.head
-        """This is the last head whose write was begun, so it may be stored."""
+        """This is the (term, number) in the name of the last manifest that this writer has tried to
+        store. Even a failed write may have taken effect."""
         self._store = store
         self._prefix = prefix
         self._page_segments = page_segments or PAGE_SEGMENTS
@@ -150,19 +159,25 @@ class ManifestWriter:
         self._has_looked = False
 
     def is_below(self, head: Head | None) -> bool:
-        """Return whether `head` is higher than any that this writer has tried to store."""
+        """Return whether a manifest with the (term, number) `head` supersedes all that this writer
+        has tried to store."""
         return head is not None and head > self._tried
 
     def rise_above(self, head: Head | None, *, contested: bool) -> None:
-        """Give this writer's further heads higher names than `head`. The caller must have confirmed
-        that no later leader of the same log wrote `head`."""
+        """Make this writer's further manifests supersede the one with the (term, number) `head`, by
+        giving them higher names. `contested` adds a flag that stops another cluster which writes to
+        the same folder.
+
+        The caller must have confirmed that no later leader of the same log wrote `head`.
+        """
         if head is not None and self.is_below(head):
             number = self._term << _TERM_SHIFT | _CONTESTED * contested
             self._tried = head[0] + (number <= head[1]), number
             self._paged, self._has_looked = None, True  # the pages may be another history's
 
     async def write(self, facts: TopicFacts, log_start: int, segments: RemoteList) -> None:
-        """Store the pages that are missing, then a head. Raises ObjectStoreError."""
+        """Store a new manifest that lists `segments`: first any missing pages (objects that list
+        the older segments), then its root object. Raises ObjectStoreError."""
         if not self._has_looked and len(segments) >= self._page_segments:
             self._paged = await self._paged_before()
         self._has_looked = True
@@ -183,8 +198,9 @@ class ManifestWriter:
         self.head, self.has_written = head, True
 
     async def _paged_before(self) -> RemoteSegment | None:
-        """Return the last segment that earlier leaders have put in a page. If that is unknown,
-        return None, so that all pages are written again."""
+        """Return the last segment that earlier leaders have listed in a page (a manifest's
+        object for older segments). If that is unknown, return None, so that all pages are
+        written again."""
         try:
             return (await newest_head(self._store, self._prefix))[1].previous
         except (ObjectMissing, BadManifest):
@@ -227,8 +243,8 @@ async def _whole(store: ObjectStore, prefix: str) -> RemoteManifest:
 
 
 async def newest_head(store: ObjectStore, prefix: str) -> tuple[RemoteManifest, ManifestPage]:
-    """Read the highest head in a partition's folder, which is the valid one. Raises
-    ObjectStoreError."""
+    """Read the root object of the newest manifest in a partition's folder, and decode it as
+    `decode_head` does. Raises ObjectStoreError."""
     for _ in range(ATTEMPTS_MAX):
         newest, keys, more = "", [f"{prefix}/{HEADS}"], True
         while more:
@@ -246,14 +262,15 @@ async def newest_head(store: ObjectStore, prefix: str) -> tuple[RemoteManifest, 
 async def read_head(
     store: ObjectStore, prefix: str, head: Head
 ) -> tuple[RemoteManifest, ManifestPage]:
-    """Read and decode one particular head of a partition's manifest. Raises ObjectStoreError."""
+    """Read and decode the root object of the manifest with the (term, number) `head`, whether or
+    not that is the newest. Raises ObjectStoreError."""
     key = head_key(prefix, *head)
     return decode_head(prefix, key, await _get(store, key))
 
 
 def decode_head(prefix: str, key: str, data: bytes) -> tuple[RemoteManifest, ManifestPage]:
-    """Decode a head into a manifest without segments, and the page of its newest segments. Raises
-    BadManifest."""
+    """Decode a manifest's root object. Return the manifest with an empty list of segments, and
+    separately the newest segments, which that object lists itself. Raises BadManifest."""
     values, page = _decode(prefix, key, data, _SUMMARY)
     last = page.segments[-1] if page.segments else page.previous
     end = max(values["log_start"], 0 if last is None else last.end)

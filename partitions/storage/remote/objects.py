@@ -1,4 +1,5 @@
-"""Makes the two objects of a remote segment from a part of a local file, on a thread of the store.
+"""Produces the two objects of a remote segment, its batches and its index, from local files. This
+runs on a thread of the object store's client.
 
 The index is made from the bytes that are sent, and every batch is checked on its way. So damage on
 the leader's disk never becomes the only copy.

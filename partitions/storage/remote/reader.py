@@ -1,9 +1,10 @@
-"""Reads of remote segments: which pieces are requested, in which order, and who waits for them.
+"""Fetches the chunks and indexes of remote segments from the object store for consumers, and reads
+ahead of them.
 
 As with reads from the disk (`partitions.storage.readers`), what is not in memory raises WouldBlock,
-and the caller does its whole operation again. But no queue, thread or memory is shared with those,
-so a store that hangs holds up only its own readers. Every failure, also a missing or damaged
-object, ends the wait with ReadFailed: clients ask again, and the replica stays in service.
+and the caller retries its whole operation. But no queue, thread or memory is shared with disk
+reads, so a store that hangs holds up only its own readers. Every failure, also a missing or damaged
+object, ends the wait with ReadFailed: clients retry, and the replica stays in service.
 """
 
 from __future__ import annotations
@@ -32,9 +33,11 @@ AHEAD_PIECES_MAX = 24
 QUEUED_MAX = 4096
 WAITS_MAX = 20_000
 TIMEOUT_US = 5_000_000
-"""A wait fails after this time. Its request goes on, for the client's next attempt."""
+"""A client's read fails after waiting this long for the object store. The request to the store goes
+on, so that the client's next attempt may find the data cached."""
 RETRY_US = 1_000_000
-"""A piece that has failed is not requested again for this time, which doubles with each failure."""
+"""A chunk or index whose download has failed is not requested again for this time, which doubles
+with each failure."""
 DOUBLINGS_MAX = 3
 ERROR_US = 300_000_000
 """`last_error` reports a failure of the object store for this time, unless a request succeeds."""
@@ -55,7 +58,7 @@ class RemoteCounters:
     requests: int = 0
     read_bytes: int = 0
     failures: int = 0
-    """This counts the waits that ended with an error."""
+    """This counts the clients' reads that waited for the object store, and failed."""
     damaged: int = 0
     """This counts the requests whose object was missing, or differed from what was uploaded."""
 
@@ -94,8 +97,9 @@ class RemoteWouldBlock(WouldBlock):
     ) -> None:
         super().__init__(lambda callback, urgent: None)  # A bound method would make a cycle.
         self.is_overdue = False
-        """This is true if the Fetch should wait for the data, because its consumer polls too seldom
-        to find it still cached."""
+        """This is true if the Fetch should be held until the data arrives. Otherwise its consumer
+        might never get records: it polls so seldom that the data is evicted again before its next
+        Fetch."""
         self.awaits_turn = False
         self.held = held
         self.wanted = wanted
@@ -138,8 +142,9 @@ class RemoteReader:
         self.limits = limits or RemoteLimits()
         self.counters = RemoteCounters()
         self.damage: dict[str, Damage] = {}
-        """This has the first bad piece in each partition's folder, until that piece is read intact.
-        `Tiering` removes those of segments that the logs no longer list."""
+        """This maps a partition's folder to the earliest chunk or index that a read has found
+        missing or damaged. An entry is removed when that is read intact, or by `Tiering` when the
+        log no longer has the segment."""
         self.running = 0
         self._reactor = reactor
         self._budget = budget
@@ -176,8 +181,8 @@ class RemoteReader:
     # --- reading
 
     def index(self, segment: RemoteSegment, used: list[CachedPiece]) -> RemoteIndex:
-        """Return the segment's index, or raise RemoteWouldBlock. `used` collects the pieces that
-        one operation reads."""
+        """Return a remote segment's index, or raise RemoteWouldBlock if it is not cached. The cache
+        entry is added to `used`, the list of those that the current operation needs."""
         piece = self._cache.pieces.get((segment, INDEX))
         if piece is None or piece.index is None:
             raise RemoteWouldBlock(self, [(segment, INDEX)], used)
@@ -221,8 +226,12 @@ class RemoteReader:
             used.append(piece)
 
     def take_turns(self, segment: RemoteSegment, blocked: RemoteWouldBlock) -> None:
-        """Register a consumer's blocked read. Unless its partition may make requests now (see
-        `streams`), the read is made to wait for the partition's turn."""
+        """Decide what a consumer's read waits for, after it has missed the cache.
+
+        Only a limited number of partitions may fetch from the object store at a time (see
+        `streams`). If the segment's partition is not among them, `blocked` is made to wait until it
+        is admitted, instead of requesting the data.
+        """
         is_overdue = self.streams.missed(segment)
         self._waits.sweep_later()
         if self.streams.is_inside(segment.prefix):
@@ -237,8 +246,9 @@ class RemoteReader:
                 self._cache.use(piece, self._reactor.now_us(), to_end=True)
 
     def reads_on(self, segments: Iterable[RemoteSegment], read: RemoteRead) -> None:
-        """Read ahead of a consumer that has just read in the first of `segments`. The longer it has
-        read in sequence, the more is requested."""
+        """Prefetch the data that a consumer will need after `read`. `segments` are the remote
+        segment that it has just read from, and the following ones. The longer it has read in
+        sequence, the more is prefetched."""
         now_us, limits, used = self._reactor.now_us(), self.limits, read.used
         first = used[0].segment
         share = self.streams.served(first, read.size, is_last=read.is_last)
@@ -265,8 +275,8 @@ class RemoteReader:
                 self._request(self._cache.add(piece))
 
     def refusal(self, text: str) -> WouldBlock:
-        """Return a WouldBlock whose wait fails with `text` after a pause, so that the client
-        retries."""
+        """Return a WouldBlock to raise for a read that cannot be served now. Waiting on it fails
+        with the retriable error `text` after a pause."""
         return WouldBlock(lambda callback, urgent: self._waits.fail_later(callback, text))
 
     # --- waiting
@@ -277,7 +287,9 @@ class RemoteReader:
         held: list[CachedPiece],
         callback: ReadDone,
     ) -> ReadWait | None:
-        """Request the pieces `wanted`, and wait for the first. Meanwhile `held` stay in memory."""
+        """Request the chunks or indexes `wanted`, each given as (segment, chunk number), and call
+        `callback` when the first has arrived or failed. The cache entries `held` are not evicted
+        meanwhile."""
         now_us, known = self._reactor.now_us(), self._cache.pieces
         found = [known.get(each) for each in wanted]
         failure = next((piece.failure for piece in found if piece and piece.failure), "")
@@ -333,8 +345,9 @@ class RemoteReader:
     # --- the requests
 
     def _start(self) -> None:
-        """Begin queued requests, as far as the limits allow. A piece for which nobody waits any
-        more does not evict data that is still to be read."""
+        """Send queued requests to the object store, as far as the limits on requests and memory
+        allow. A request for which nobody waits any more may not evict cached data that is still to
+        be read."""
         while self._queue and self.running < self.limits.requests:
             piece = next(iter(self._queue))
             keep_bytes = self.limits.cache_bytes - piece.memory_bytes

@@ -1,4 +1,5 @@
-"""Reads of consumers in the remote tier. A remote segment is a `BatchFile` like a local one."""
+"""Serves consumers' reads of segments in the object store. Each is presented as a `BatchFile`, so
+that the code for local files can read it."""
 
 from __future__ import annotations
 
@@ -32,8 +33,8 @@ class RemoteFile(BatchFile):
     __slots__ = ("read_to", "segment", "used", "_reader")
 
     has_gaps = True
-    """A remote segment may come from a compacted file. The checksums in its index cover its
-    offsets."""
+    """Offsets may be missing between a remote segment's batches, because it may have been uploaded
+    from a compacted file. The offsets are verified by the checksums in its index instead."""
 
     def __init__(self, files: FileCache, reader: RemoteReader, segment: RemoteSegment) -> None:
         super().__init__(files, segment.data_key, segment.base)

@@ -74,8 +74,8 @@ class RemoteSegment(NamedTuple):
     """Retention counts the segment's age from this time."""
     index_size: int
     index_crc: int
-    """This checksum ties the index to this description, as the index's checksums tie the
-    batches."""
+    """This is the CRC32C of the segment's index object. The index in turn has the checksums of the
+    batches, so this value vouches for the whole segment."""
 
     def _key(self, suffix: str) -> str:
         return ObjectName(self.prefix, self.base, self.end, self.term, self.serial, suffix).key

@@ -1,12 +1,14 @@
-"""Which partitions may read from the object store now.
+"""Limits how many partitions read from the object store at a time, so that they do not thrash the
+cache.
 
-A consumer's read ends inside a chunk, whose rest it needs next. If more partitions are read than
-the cache has space for, each chunk is evicted before that, and requested again. So only as many as
-fit are *inside*, each for a turn of many chunks, and the others wait in a line. What is cached is
-read without a turn.
+Data is fetched in chunks of 1 MiB, and a consumer's read usually ends inside a chunk, whose rest it
+needs next. If more partitions are read than the cache has space for, each chunk is evicted before
+that, and requested again. So only as many partitions as fit are *admitted* (`is_inside`), each for
+a turn of many chunks, and the others wait in a queue. What is cached may be read without being
+admitted.
 
-This saves requests, and the cache bounds the memory. So a partition that has waited too long is let
-in although there is no space.
+This only saves requests: the cache bounds the memory in any case. So a partition that has waited
+too long is admitted although there is no space.
 """
 
 from __future__ import annotations
@@ -25,34 +27,39 @@ STREAM_BYTES: Final = 4 * CHUNK_BYTES
 """Each partition that is being read reserves this much of the cache, or less for small segments."""
 TURN_BYTES: Final = 16 * CHUNK_BYTES
 PATIENCE_US: Final = 500_000
-"""If no partition was admitted for this time, one that keeps fetching is admitted anyway."""
+"""Partitions queue for cache space before they read from the object store. If none has left the
+queue for this long, one whose consumer keeps fetching may read although the cache is full."""
 WAIT_US_MAX: Final = 2_000_000
-"""A partition is always admitted once a Fetch without other records has waited this long for it."""
+"""A partition that queues for cache space may read from the object store in any case, once a Fetch
+without other records has waited this long for it."""
 ABSENT_US: Final = 1_000_000
 """A consumer that has not fetched for this time counts as absent: it is busy, or has left."""
 UNUSED_US: Final = 30_000_000
 """A partition that is not read for this time loses its share of the cache to a waiting one."""
 IDLE_US: Final = 330_000_000
-"""A partition that is not read for this time is forgotten. It is longer than consumers may take
-between two polls by default."""
+"""The state of a partition's reads from the object store is dropped after this long without a read.
+That is longer than consumers may take between two polls by default."""
 STARVED_MAX: Final = 20_000
 """For at most this many partitions it is remembered that their last read got no records."""
 
 
 class Stream:
-    """Tracks one partition's reads from the object store, and its place in the cache."""
+    """The state of one partition that consumers read from the object store: the cache space that it
+    reserves, and the reads that wait until it gets that space."""
 
     __slots__ = ("asked_us", "cost", "may_return", "read_bytes", "since_us", "waits")
 
     def __init__(self, now_us: int) -> None:
         self.cost = 0
         self.asked_us = self.since_us = now_us
-        """These are the times of the partition's last attempt to read, and of the first attempt
-        since its consumer was last absent."""
+        """`asked_us` is the time of the last attempt to read this partition from the object store.
+        `since_us` is when the attempts began, or resumed after a pause of ABSENT_US."""
         self.may_return = False
-        """The stream was evicted while it was idle, so its next read skips the queue."""
+        """This is true if the partition lost its share of the cache because nobody was reading it.
+        Its next read then gets a share at once, without queueing."""
         self.read_bytes = 0
-        """This counts the bytes that were read in the partition's current turn."""
+        """This counts the bytes that were read from the partition since it last got a share of the
+        cache. After TURN_BYTES, it gives the share up to a waiting partition."""
         self.waits: dict[ReadDone, int] = {}
         """This maps the callback of each waiting read to the time at which it began to wait."""
 
@@ -64,8 +71,8 @@ class RemoteStreams:
     def __init__(
         self, reactor: Reactor, capacity: Callable[[], int], left: Callable[[str], None]
     ) -> None:
-        """`capacity` returns the size of the cache. `left` is called with the folder of a partition
-        whose turn has ended."""
+        """`capacity` returns the size of the cache. `left` is called with a partition's folder when
+        that partition loses its share of the cache, so that its data can be evicted."""
         self._reactor = reactor
         self._capacity = capacity
         self._left = left
@@ -75,20 +82,25 @@ class RemoteStreams:
         self._line: dict[str, Stream] = {}
         self._starved: OrderedDict[str, None] = OrderedDict()
         self._cost = 0
-        """This is the cache space that the admitted partitions reserve together."""
+        """This is the total cache space that is reserved for the partitions which may currently
+        read from the object store."""
         self._entered_us = 0
 
     def __bool__(self) -> bool:
         return bool(self._known)
 
     def is_inside(self, folder: str) -> bool:
-        """Return whether the partition with this folder is admitted, and so may make requests."""
+        """Return whether the partition with this folder has a share of the cache now, and so may
+        request data from the object store."""
         return folder in self._inside
 
     def missed(self, segment: RemoteSegment) -> bool:
-        """Register a read that needs an uncached piece, and queue its partition if that is not
-        admitted. Return True if the consumer has come back after a long time, and got nothing the
-        last time either."""
+        """Register a read of `segment` that has missed the cache, and queue its partition for a
+        share of the cache unless it has one.
+
+        Return True if the consumer is starving: its previous read got nothing either, and it has
+        paused for ABSENT_US or more since.
+        """
         folder, now_us = segment.prefix, self._reactor.now_us()
         known = self._known.get(folder)
         is_overdue = folder in self._starved and (known is None or self._is_absent(known, now_us))
@@ -122,7 +134,8 @@ class RemoteStreams:
         return min(share, TURN_BYTES - stream.read_bytes) if self._line else share
 
     def wait(self, folder: str, callback: ReadDone) -> None:
-        """Call `callback` once the partition with this folder is no longer queued."""
+        """Call `callback` once the partition with this folder has left the queue of those that wait
+        to read from the object store."""
         if folder in self._line:
             self._line[folder].waits[callback] = self._reactor.now_us()
         else:
@@ -134,8 +147,9 @@ class RemoteStreams:
             self._line[folder].waits.pop(callback, None)
 
     def sweep(self) -> None:
-        """Forget idle partitions, and admit those that have waited too long. Call this several
-        times a second while there are streams."""
+        """Forget partitions that are no longer read, and let those that have queued too long for
+        cache space read from the object store. Call this several times a second while any are
+        tracked."""
         now_us = self._reactor.now_us()
         while self._known and next(iter(self._known.values())).asked_us < now_us - IDLE_US:
             folder = next(iter(self._known))

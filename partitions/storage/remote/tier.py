@@ -1,7 +1,8 @@
-"""What a log's committed entries say about its remote tier: the same on every replica.
+"""Defines the log entries about tiered storage, and the state (`Tier`) that they build up when they
+are committed, which is the same on every replica.
 
-A snapshot has this state as of the last such entry, which may lie after the snapshot's position.
-So entries up to `Tier.index` are not applied again.
+A log's snapshot has this state as of the last such entry, which may lie after the snapshot's
+position. So entries up to `Tier.index` are not applied again.
 """
 
 from __future__ import annotations
@@ -16,8 +17,8 @@ class Uploaded(NamedTuple):
     segments."""
 
     log_start: int
-    """This is the leader's log start offset. Only records below it may be missing before
-    `segments`."""
+    """This is the leader's log start offset. `segments` may leave a gap after the earlier remote
+    segments only if the gap lies below this offset."""
     segments: tuple[RemoteSegment, ...]
 
 
@@ -54,8 +55,8 @@ class Tier(NamedTuple):
 
     @property
     def reach(self) -> int:
-        """The offset from which on no record is in the object store, or due to be restored
-        there."""
+        """The end offset of the records that are in the object store, including those that a
+        restore has yet to copy there; 0 if there are none."""
         return max(self.end, self.restored_end)
 
     def trimmed(self, log_start: int) -> Tier:

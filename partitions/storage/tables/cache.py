@@ -10,8 +10,8 @@ CACHE_BYTES = 16 * 1024 * 1024
 
 
 class Table(Protocol):
-    """Anything that `TableCache` can hold: a decoded page of a sidecar, or a compacted file's
-    index."""
+    """Anything that `TableCache` can hold: a decoded part of a segment's `.raft` file, or a
+    compacted file's index."""
 
     @property
     def memory_bytes(self) -> int:
@@ -22,8 +22,8 @@ T = TypeVar("T", bound=Table)
 
 
 class TableCache:
-    """Keeps the most recently used tables within `limit_bytes`. The newest is kept whatever its
-    size."""
+    """Caches decoded index data for all logs of a broker, and evicts the least recently used beyond
+    `limit_bytes`. The newest entry is kept whatever its size."""
 
     def __init__(
         self, *, limit_bytes: int = CACHE_BYTES, has_catalogs: Callable[[], bool] = lambda: False

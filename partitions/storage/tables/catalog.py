@@ -1,18 +1,21 @@
-"""`log.catalog`: what memory has about the segments of a log, so that a start need not read them.
+"""Maintains `log.catalog`, a file that summarizes the *sidecars* (the segments' `.raft` files of
+Raft metadata and index), so that a restart need not read them. It needs feature level 6.
 
-A row describes a sidecar up to some byte. A later row of a segment replaces earlier ones. A start
-reads only the rest of that sidecar, and no file at all of a sealed segment whose times are saved.
-Rows follow from the sidecars: without one, the whole sidecar is read. Needs feature level 6.
+Each *row* of the catalog summarizes one sidecar up to some byte, and replaces that segment's
+earlier rows. A restart reads only the rest of the sidecar. It reads no file at all of a sealed
+segment whose timestamps were verified (`time_check`). Rows are redundant: without one, the whole
+sidecar is read.
 
 Sidecars only grow, so a row stays true unless its segment is removed or reopened by a truncation.
-Two rules keep a start from using a false one:
+Two rules keep a restart from using a false one:
 
 - A row is written after the bytes that it describes are durable.
-- Rows of truncated segments are removed before the next checkpoint, and before the next manifest.
-  Until then, a start ends the log before the truncated entries, and does not trust the last seal.
+- Rows of truncated segments are removed before the next checkpoint, and before the next
+  `log.snapshot`. Until then, a restart ends the log before the truncated entries, and does not
+  trust that the last segment is sealed.
 
-A row: 8 bytes of magic and version, CRC32C and length of the rest, `_HEAD`, the pages, and records
-as in a sidecar.
+A row consists of 8 bytes of magic and version, the CRC32C and length of the rest, `_HEAD`, the
+summaries of the sidecar's pages, and records as in a sidecar.
 """
 
 from __future__ import annotations
@@ -37,9 +40,11 @@ from raftlog.thresholds import threshold
 
 CATALOG_NAME = "log.catalog"
 UNDESCRIBED_BYTES = threshold(32 * 1024, tiny=(100,))
-"""The active segment gets a new row whenever its sidecar has grown by this many bytes."""
+"""The active segment's summary in `log.catalog` is renewed whenever its `.raft` file has grown by
+this many bytes."""
 ROWS_MAX = threshold(64, tiny=(3,))
-"""One sync job writes rows for at most this many sealed segments, since each keeps a file open."""
+"""One sync job adds at most this many sealed segments to `log.catalog`, since each of them keeps a
+file open meanwhile."""
 SLACK_BYTES = threshold(16 * 1024, tiny=(0,))
 """The catalog is rewritten when it exceeds twice the size of its useful rows by this many bytes."""
 _MAGIC = b"QCatl\x00\x00\x01"
@@ -52,7 +57,8 @@ Birth = tuple[int, int]
 
 
 class CatalogRow(NamedTuple):
-    """The summary of one segment's sidecar, up to the end of its last page."""
+    """One entry of `log.catalog`. It summarizes a segment's `.raft` file up to the end of the last
+    of `pages`, so that a restart need not read that part."""
 
     start: Start
     pages: bytes
@@ -64,7 +70,8 @@ class CatalogRow(NamedTuple):
 
     @property
     def is_final(self) -> bool:
-        """Whether the sidecar gets no further records, unless the log is truncated."""
+        """Whether the segment's `.raft` file will not grow any more, unless the log is truncated:
+        the segment is sealed, and its timestamps are verified."""
         return self.seal is not None and self.times_saved
 
 
@@ -109,7 +116,8 @@ def frames(data: bytes) -> Iterator[tuple[int, bytes]]:
 
 
 class _Change(NamedTuple):
-    """The changes that one sync job makes to the catalog. Rows from `stale_from` on are removed."""
+    """The changes that one sync job makes to `log.catalog`: it removes the entries of segments from
+    base offset `stale_from` on, if that is set, and appends `rows`."""
 
     rows: list[bytes]
     first_base: int
@@ -117,13 +125,14 @@ class _Change(NamedTuple):
 
 
 class Catalog:
-    """The catalog of one log. Its file is changed only by the log's sync jobs."""
+    """Maintains one log's `log.catalog`, which summarizes the segments' `.raft` files so that a
+    restart need not read them. Only the log's sync jobs change that file."""
 
     __slots__ = ("waiting", "_birth", "_files", "_limit", "_newest", "_path", "_stale_from")
 
     def __init__(self, files: FileCache, directory: str, birth: Birth) -> None:
         self.waiting: deque[Segment] | None = None
-        """These sealed segments may need a new row."""
+        """These sealed segments may need a new summary in `log.catalog`."""
         self._files = files
         self._path = directory
         self._birth = birth
@@ -135,23 +144,24 @@ class Catalog:
         field."""
 
     def load(self, first_base: int) -> dict[int, CatalogRow]:
-        """Read the catalog when the log is opened. Return its rows from `first_base` on, by base
-        offset."""
+        """Read `log.catalog` when the log is opened. Return the summaries of the segments from base
+        offset `first_base` on, by base offset."""
         found = self._current(first_base, None)
         self._newest = max(found, default=-1)
         self._limit += 2 * sum(map(len, found.values()))
         return {base: decode_row(frame) for base, frame in found.items()}
 
     def describe_later(self, segment: Segment) -> None:
-        """Queue a sealed segment for a new row, because its sidecar has records that no row
-        describes."""
+        """Queue a sealed segment for a new summary in `log.catalog`, because its `.raft` file has
+        records that the catalog does not cover."""
         if self.waiting is None:
             self.waiting = deque()
         self.waiting.append(segment)
 
     def truncated(self, segments: Sequence[Segment], base: int) -> None:
-        """Invalidate the rows from offset `base` on, which the next sync job removes. Those of the
-        log's remaining `segments` that lose a row get a new one."""
+        """Handle a truncation of the log: the next sync job removes the summaries of the segments
+        from base offset `base` on from `log.catalog`. Those of them that are still among `segments`
+        get new ones."""
         if self.waiting:
             self.waiting = deque(each for each in self.waiting if each.base < base)
         if base <= self._newest:
@@ -163,7 +173,8 @@ class Catalog:
                     self.describe_later(segment)
 
     def dropped(self, first_base: int) -> None:
-        """Stop waiting to describe the segments below `first_base`, which the log has dropped."""
+        """Drop the segments below base offset `first_base`, which have left the log, from the queue
+        of those that wait for a summary in `log.catalog`."""
         if self.waiting:
             self.waiting = deque(each for each in self.waiting if each.base >= first_base)
 

@@ -1,4 +1,5 @@
-"""Pages of a sidecar: what memory has about each, and their decoded contents."""
+"""Summarizes and decodes *pages*: ranges of a segment's sidecar (its `.raft` file of Raft metadata
+and index), which are read from the disk on demand."""
 
 from __future__ import annotations
 
@@ -23,18 +24,20 @@ _MAY_BE_FRAME = re.compile(rb"(?s)(?=.{7}[\x00-\x08][\x01-\x08])")
 
 
 class SidecarPage(NamedTuple):
-    """Summarizes a range of whole records in a sidecar, from the end of the page before to byte
-    `end`."""
+    """The in-memory summary of one page, which is a range of whole records in a segment's `.raft`
+    file. The page reaches from the end of the one before to byte `end`."""
 
     end: int
     checksum: int
     """This is the sum of `checksum_of` over the page's records."""
     limit: int
-    """The page's records about entries from this index on were truncated, and do not count."""
+    """The page's records about Raft entries from this index on are ignored, because the log was
+    truncated there after they were written."""
     point_index: int
     point_offset: int
     point_position: int
-    """This is the segment position of the page's first index point; 0 if it has no point."""
+    """This is the byte position in the segment of the first batch that the page's part of the
+    sparse index points to; 0 if the page has no part of the index."""
     point_max_before: int
     first_zero: int
     """This is the index of the page's first entry without offsets; 0 if it has none."""
@@ -52,8 +55,8 @@ class SidecarPage(NamedTuple):
         return IndexPoint._make(self[3:7])
 
     def cut(self, first: int, first_index: int) -> SidecarPage:
-        """Return the summary without the entries from `first` on. `first_index` is the segment's
-        first."""
+        """Return this page's summary as it is after the log was truncated at Raft index `first`.
+        `first_index` is the index of the segment's first entry."""
         has_point = first_index + self.point_index < first
         return self._replace(
             limit=first,
@@ -64,8 +67,8 @@ class SidecarPage(NamedTuple):
         )
 
     def joined(self, later: SidecarPage) -> SidecarPage:
-        """Merge this page with the next one, `later`, which has any TRUNCATE records that concern
-        it."""
+        """Return one summary for this page of a `.raft` file and the next one, `later`. If a
+        truncation has cut this page, `later` must contain its TRUNCATE record."""
         return SidecarPage(
             later.end,
             (self.checksum + later.checksum) & CHECKSUM_MASK,
@@ -114,7 +117,8 @@ class PageContents:
             self.cut(record.first)
 
     def cut(self, first: int) -> bool:
-        """Remove what concerns entries from `first` on; returns whether there was any."""
+        """Drop the index points and records of the Raft entries from index `first` on, and return
+        whether there were any."""
         before = len(self.points), len(self.zeros), len(self.aborted)
         self.points.cut(max(0, first - self.first_index))
         while self.zeros and next(reversed(self.zeros)) >= first:
@@ -155,9 +159,12 @@ class PageContents:
 
 
 def checksum_of(record: Record, frames: bytes, position: int = 0) -> int:
-    """Return the CRC of the record that is encoded at `position` of `frames`; 0 for index points,
-    which can be rebuilt from the segment. So a sum of these tells whether damage hit any other
-    record."""
+    """Return the CRC of the `.raft` file's record that is encoded at `position` of `frames`, or 0
+    if it holds points of the sparse index.
+
+    Those can be rebuilt from the segment. So the sum of these values over a file changes only if
+    damage has hit a record that cannot be rebuilt.
+    """
     if isinstance(record, Points):
         return 0
     return int.from_bytes(frames[position : position + 4], "little")

@@ -1,9 +1,11 @@
-"""Rebuilds damaged indexes from the batches.
+"""Rebuilds the damaged index of a segment or of a compacted file from its batches.
 
-In a sidecar, new POINTS records take exactly the place of the damaged bytes, so no other record
-moves, and a crash while they are written leaves the same kind of damage, or less. The index of a
-compacted file also vouches for its offsets, which have gaps: it is rebuilt if what is left of it
-shows that the result is the same.
+A segment's index is in the POINTS records of its `.raft` file. New ones take exactly the place of
+the damaged bytes, so no other record moves, and a crash while they are written leaves the same kind
+of damage, or less.
+
+A compacted file's index also has the only checksums of its batches' offsets. So it is only rebuilt
+if what is left of it confirms that the new index is the same.
 """
 
 from __future__ import annotations
@@ -48,8 +50,8 @@ class Repair(Protocol):
 
 @only_reads
 def repair_of(log: PartitionLog, owner: object) -> Repair | None:
-    """Return the repair for the `owner` that `TableCache.on_damage` has reported, or None if the
-    log does not have that file."""
+    """Return the Repair for a damaged index, or None if the log does not have that file. `owner` is
+    the CompactedFile or SegmentTables that has reported the damage to `TableCache.on_damage`."""
     if isinstance(owner, CompactedFile):
         return _CompactedRepair(log, owner)
     for file in log.batch_files():
@@ -107,10 +109,12 @@ class _SidecarRepair:
         self._version = tables.version
         self._checksum = tables.checksum
         self._ends = {*tables.page_ends, segment.described}
-        """Reads of pages begin at these positions, so a new record must not span one."""
+        """The `.raft` file is read in pages that begin at these byte positions, so no rebuilt
+        record may span one of them."""
         self._side_size, self._size = segment.side_size, segment.size
         self._limit = segment.last_index + 1 - segment.first_index
-        """The points from this relative index on are not in the sidecar yet."""
+        """The index points from this Raft index on (relative to the segment's first) are not in the
+        `.raft` file yet, so the repair must not write them."""
         if tables.unsaved_points:
             self._limit = tables.fresh.points.point(tables.points_saved).index
 
@@ -156,8 +160,9 @@ class _SidecarRepair:
                 self._patches.append((low, b"".join(copy.frames(records))))
 
     def _limit_before(self, later: Sequence[Record | None], first_index: int) -> int:
-        """Return the relative index below which points must stay if they precede the records
-        `later`."""
+        """Return the Raft index, relative to the segment's first, below which rebuilt index points
+        must stay. `later` are the records that follow the damaged bytes in the `.raft` file, whose
+        points and truncations they must not overlap."""
         limits = [each.first - first_index for each in later if isinstance(each, Truncate)]
         points = SparseIndex()
         points.extend(next((r.columns for r in later if isinstance(r, Points) and r.columns), b""))
@@ -166,8 +171,8 @@ class _SidecarRepair:
     def _boundaries(
         self, copy: Segment, zeros: Container[int], last: IndexPoint, limit: int
     ) -> list[IndexPoint]:
-        """Return an index point for each batch after the one at `last`, below relative index
-        `limit`."""
+        """Read the segment's batches after the index point `last`, and return a new point for each
+        of them. Stop at the Raft index `limit`, which is relative to the segment's first."""
         found: list[IndexPoint] = []
         index, latest = last.index, last.max_before
         if index >= limit:
@@ -185,8 +190,9 @@ class _SidecarRepair:
 
 
 def _fill(size: int, choice: Sequence[IndexPoint]) -> list[Points]:
-    """Return POINTS records that take exactly `size` bytes, with points chosen evenly from
-    `choice`. Points may repeat, and records may be empty."""
+    """Return records of the sparse index that take exactly `size` bytes, to overwrite a damaged
+    range of a `.raft` file. Their points are chosen evenly from `choice`. Points may repeat, and
+    records may be empty."""
     records = next(
         count
         for count in range(1, POINT_BYTES + 1)

@@ -1,6 +1,8 @@
-"""The tables of one segment: pages of its sidecar, and the records after them in memory.
+"""Looks up one segment's sparse index, Raft entries without offsets, and aborted transactions.
 
-Every look-up may read a page, through `FileCache.read`, and changes nothing before that.
+These are stored in the segment's `.raft` file. Its newest records are kept in memory, and older
+ones are read on demand, in ranges called pages. So any look-up may raise WouldBlock (see
+`FileCache.read`), but it changes nothing before that.
 """
 
 from __future__ import annotations
@@ -29,9 +31,11 @@ from raftlog.thresholds import threshold
 from raftlog.types import EntryKind
 
 FRESH_BYTES = threshold(16 * 1024, tiny=(200,))
-"""When the sidecar has grown by this many bytes, its new records become a page and leave memory."""
+"""A segment's newest `.raft` records are kept in memory until they take this many bytes. They then
+become a page, which is read from the file on demand."""
 PAGE_BYTES = threshold(128 * 1024, tiny=(500,))
-"""New records are merged into the last page while that stays within this size."""
+"""A page (a range of a segment's `.raft` file that is read at once) grows up to this size. Further
+records begin a new page."""
 _INDEX, _OFFSET, _POSITION, _MAX_BEFORE = range(4)
 
 
@@ -62,29 +66,35 @@ class SegmentTables:
         self.path = path
         self.salt = salt
         self.pages = b""
-        """These are the summaries of the sidecar's pages, packed with PAGE, oldest first."""
+        """These are the `SidecarPage` summaries of the ranges in which the segment's `.raft` file
+        is read, packed with the struct PAGE, oldest first."""
         self.paged_end = 0
         self.fresh = PageContents(first_index)
-        """This has the records after the last page, and the index points that are not written
-        yet."""
+        """This holds the newest records of the segment's `.raft` file, which are still in memory,
+        and the index points that are not written to it yet."""
         self.points_saved = 0
-        """This many of the points in `fresh` are already in the sidecar."""
+        """This many of the in-memory index points (`fresh.points`) are already written to the
+        segment's `.raft` file."""
         self.kept: list[ZeroEntry] = []
         """These entries always stay in memory: the CONFIG entries, and the CONTROL entries that a
         restart must apply."""
         self.has_aborted = False
         """This is false only if the segment has no marker of an aborted transaction."""
         self.is_resident = False
-        """This is true if all records stay in memory, without pages; see `keep_in_memory`."""
+        """This is true if all records of the segment's `.raft` file stay in memory, instead of
+        being read on demand; see `keep_in_memory`."""
         self.version = 0
         """This rises with every truncation and repair, which makes the cached pages obsolete."""
         self._checksum = 0
-        """This is the checksum of the records after the last page."""
+        """This is the sum of `checksum_of` over the records of the `.raft` file that are still in
+        memory (`fresh`)."""
         self._last_zero = 0
-        """No page has an entry without offsets after this Raft index."""
+        """All Raft entries without offsets that come after this index are in memory (`fresh`), so
+        looking them up needs no read."""
 
     def restore(self, pages: bytes, kept: list[ZeroEntry]) -> None:
-        """Initialize the tables from a row of the catalog, instead of reading the sidecar."""
+        """Initialize the segment's metadata from its summary in `log.catalog`, instead of reading
+        its `.raft` file."""
         self.pages, self.kept = pages, kept
         rows = list(PAGE.iter_unpack(pages))
         columns = dict(zip(SidecarPage._fields, zip(*rows, strict=True), strict=True))
@@ -95,7 +105,8 @@ class SegmentTables:
     # --- changes
 
     def add(self, record: ZeroEntry | Aborted) -> None:
-        """Add a record that is in the sidecar, or that the caller writes there next."""
+        """Register a Raft entry without offsets, or an aborted transaction. The record must be in
+        the segment's `.raft` file, or be written there next."""
         self.fresh.take(record)
         if isinstance(record, Aborted):
             self.has_aborted = True
@@ -104,7 +115,7 @@ class SegmentTables:
 
     @property
     def unsaved_points(self) -> int:
-        """The number of points that are not in the sidecar."""
+        """The number of index points that are not written to the segment's `.raft` file yet."""
         return len(self.fresh.points) - self.points_saved
 
     def take_points(self) -> sidecar.Points:
@@ -115,19 +126,23 @@ class SegmentTables:
         return record
 
     def written(self, record: Record, frames: bytes, position: int = 0) -> None:
-        """Add a record of the sidecar, which is encoded at `position` of `frames`, to the
-        checksum."""
+        """Add a record of the segment's `.raft` file to the checksum against which later reads of
+        that file are verified. The record is encoded at `position` of `frames`."""
         self._checksum = (self._checksum + checksum_of(record, frames, position)) & CHECKSUM_MASK
 
     def grown(self, end: int) -> None:
-        """Close a page if enough records have accumulated. The sidecar must end at byte `end`, and
-        have everything but the unsaved points."""
+        """Note that the segment's `.raft` file has grown to `end` bytes, and call `close_page` if
+        enough of its records are in memory. All records but the unsaved index points must have been
+        written."""
         if end - self.paged_end >= FRESH_BYTES:
             self.close_page(end)
 
     def close_page(self, end: int) -> None:
-        """Turn the records up to byte `end` into a page, and free their memory. The sidecar must
-        end there, and have everything but the unsaved points."""
+        """Drop the newest records of the segment's `.raft` file from memory, and keep only a
+        summary of them (a page), by which they are read on demand.
+
+        The file must end at byte `end`, and have all records but the unsaved index points.
+        """
         if self.is_resident or end == self.paged_end:
             return
         fresh, count = self.fresh, len(self.pages) // PAGE.size
@@ -142,8 +157,9 @@ class SegmentTables:
         self.paged_end, self.points_saved, self._checksum = end, 0, 0
 
     def cut(self, first: int) -> bool:
-        """Remove what concerns entries from `first` on; returns whether there was any. If so, the
-        sidecar's next record must be TRUNCATE. Reads nothing."""
+        """Forget the metadata of the Raft entries from index `first` on, without reading the disk.
+        Return whether there was any: the caller must then append a TRUNCATE record to the segment's
+        `.raft` file next."""
         had_any = self.fresh.cut(first)
         self.points_saved = min(self.points_saved, len(self.fresh.points))
         while self.kept and self.kept[-1].index >= first:
@@ -158,8 +174,8 @@ class SegmentTables:
         return True
 
     def committed(self, index: int) -> None:
-        """Forget the CONTROL entries up to the commit index `index` that others among them
-        supersede."""
+        """Drop from memory the committed CONTROL entries (up to `index`) that a restart need not
+        apply, because other committed ones supersede them."""
         controls = [
             (zero.index, zero.base, zero.payload)
             for zero in self.kept
@@ -170,7 +186,8 @@ class SegmentTables:
             self.kept = [zero for zero in self.kept if zero.index not in spent]
 
     def tier_saved(self, index: int) -> None:
-        """Forget the entries about tiered storage up to `index`, whose effect the manifest has."""
+        """Drop from memory the CONTROL entries about tiered storage up to Raft index `index`. The
+        log's `log.snapshot` includes their effect, so a restart need not apply them."""
         self.kept = [
             zero
             for zero in self.kept
@@ -178,7 +195,9 @@ class SegmentTables:
         ]
 
     def keep_in_memory(self) -> None:
-        """Read all pages, and make no more: a TIMES record changes the points of all of them."""
+        """Load all records of the segment's `.raft` file, and keep them in memory from now on. That
+        is needed before the index's timestamps are corrected, because the file's earlier records
+        keep the old values."""
         if self.is_resident:
             return
         whole = PageContents(self.fresh.first_index)
@@ -235,16 +254,16 @@ class SegmentTables:
         return self.fresh.points.position_at_or_after_index(index)
 
     def zeros(self, index: int) -> Iterator[ZeroEntry | None]:
-        """Yield, without end, an item for each Raft index from `index` on: the entry if it has no
-        offsets, and None otherwise."""
+        """Yield one item for each Raft index from `index` on, endlessly: the ZeroEntry if that
+        entry has no offsets (such as a configuration), and None if it is a batch."""
         while True:
             zeros, until = self._zeros_at(index)
             yield from map(zeros.get, range(index, until))
             index = until
 
     def _zeros_at(self, index: int) -> tuple[Mapping[int, ZeroEntry], int]:
-        """Return a table of entries without offsets that is complete from `index` on, and the index
-        at which it stops being complete."""
+        """Return a mapping from Raft index to the entries without offsets, and an index `until`.
+        The mapping has all such entries from `index` to `until` - 1."""
         if index > self._last_zero:
             return self.fresh.zeros, NONE_BELOW
         until = self._last_zero + 1
@@ -274,12 +293,14 @@ class SegmentTables:
 
     @property
     def page_ends(self) -> list[int]:
-        """The byte positions in the sidecar at which its pages end."""
+        """The byte positions in the segment's `.raft` file at which its pages (the ranges in which
+        it is read) end."""
         return [page.end for page in self._pages()]
 
     def verify(self, position: int, size: int) -> int:
-        """Read and verify the page at byte `position` of the sidecar, which has `size` bytes, or
-        else the records after the last page. Return where the verified bytes end."""
+        """Read and verify the next part of the segment's `.raft` file, which has `size` bytes: the
+        page that contains byte `position`, or else all after the last page. Return where that part
+        ends. Raises CorruptLog."""
         for number, page in enumerate(self._pages()):
             if page.end > position:
                 self._read(self._begin(number), page.end, page.checksum, page.limit)
