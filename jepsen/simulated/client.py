@@ -1,4 +1,5 @@
-"""Clients that send and poll on virtual time, with three kinds of producers."""
+"""Simulated Kafka clients that send and poll records on virtual time. A client's producer is
+idempotent with one batch at a time, idempotent and pipelined, or not idempotent."""
 
 from __future__ import annotations
 
@@ -32,7 +33,8 @@ IN_FLIGHT_MAX: Final = 5
 """A producer has at most this many batches in flight, because brokers remember no more for
 duplicate detection."""
 ONCE_US: Final = 1
-"""This timeout is too short for a retry. Producers that are not idempotent use it."""
+"""Producers that are not idempotent retry a request for only this many microseconds, which means
+never: a retry could write a duplicate."""
 
 
 def raise_refusal(error: ClientError) -> None:
@@ -107,7 +109,8 @@ class QueueClient:
         return ["poll", {key: records for key, records in found.items() if records}]
 
     async def _fetch(self, key: int) -> None:
-        """Fetch the existing records, or wait for the first one."""
+        """Fetch from partition `key` until the consumer has caught up, at most FETCHES_MAX times.
+        If there is no new record, wait briefly for one."""
         for _ in range(FETCHES_MAX):
             try:
                 await self._consumer.poll(key)
@@ -141,7 +144,8 @@ class QueueClient:
         return done
 
     async def _send_to(self, key: int, values: list[int]) -> list[int]:
-        """Send values to a key. Returns their offsets, -1 if unknown."""
+        """Produce one record for each value to partition `key`. Return the records' offsets, with
+        -1 for each whose outcome is unknown."""
         size = -(-len(values) // IN_FLIGHT_MAX) if self._pipelined else len(values)
         parts = [values[at : at + size] for at in range(0, len(values), size)]
         batches = [self._batch(key, part) for part in parts]

@@ -45,7 +45,8 @@ CLIENT_POOLS: Final = {
 """This gives the number and rate of clients for each kind of client that can be simulated."""
 LOOK_S: Final = 0.05
 FATAL: Final = {"disk-error": errno.EIO, "disk-full": errno.ENOSPC, "file-modes": errno.EACCES}
-"""These faults may make a broker exit, and its reason must then name this errno."""
+"""These faults may make a broker exit. The exit is no anomaly if its error message names the errno
+given here for a fault of the run."""
 
 
 class SimulatedContext(RunContext):
@@ -66,8 +67,9 @@ class SimulatedContext(RunContext):
         """These are the contexts of the other workloads in the same run. Faults are recorded in
         their histories too."""
         self.replicas_min = 1
-        """Operators keep at least this many replicas and voters. With three, any one data directory
-        may be lost."""
+        """The simulated operators keep at least this many replicas of each partition, and voters of
+        the metadata quorum. It is 3 in runs that destroy or corrupt a broker's data, so that a
+        majority survives."""
         self.usable = list(self.cluster.brokers)
         """Operators may give replicas and votes only to these brokers."""
         self.figures: dict[str, Any] = {}
@@ -132,7 +134,8 @@ class SimulatedContext(RunContext):
         self.changed_us = self.now_us()
 
     def end_fault(self, number: int) -> None:
-        """Record the end of a fault, and the heal after the last one."""
+        """Record that the fault with this number has ended. If no other fault is active, also
+        record a `heal` in the history."""
         self.cluster.world.note(-1, "end", self.in_force.pop(number))
         self.changed_us = self.now_us()
         if not self.in_force:

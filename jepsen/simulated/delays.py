@@ -1,4 +1,6 @@
-"""The scenario for delay topics: its faults, its settings, and moves of both topics."""
+"""Defines the simulation scenario for delay topics, which hold records until they are due and then
+deliver them to a target topic. It has the scenario's faults and broker settings, and a task that
+reassigns the partitions of both topics."""
 
 from __future__ import annotations
 
@@ -26,10 +28,11 @@ REPLICAS: Final = 3
 
 
 def steps(random: Random) -> Iterator[ScheduledFault]:
-    """Yield faults that depose the leaders of a delay topic and its target while clocks are wrong.
+    """Yield faults that depose the leaders of a delay topic and of its target topic, while brokers'
+    wall clocks are wrong.
 
-    A clock that drifts jumps back at the heal. Long jumps are drawn less often, because after one,
-    few records of a delay topic wait for their usual time.
+    Most clock faults are a drift, which also makes the clock jump back when it is healed. Large
+    jumps are chosen less often, because after one, few records wait for their usual delay.
     """
     for at_s in (0.3, 1.3, 2.3, 3.3):
         whom = random.choice(("room", "room", "target", "target", "transactions"))
@@ -44,16 +47,18 @@ def steps(random: Random) -> Iterator[ScheduledFault]:
 
 
 async def prepare(context: SimulatedContext) -> None:
-    """Create the topics before the first fault looks for their leaders."""
+    """Create the delay topic and its target topic. They must exist before the first fault, which
+    may be aimed at one of their leaders."""
     await context.cluster.all_alive()
     await create_topics(context.cluster.client(), REPLICAS)
 
 
 async def reassign(context: SimulatedContext, random: Random) -> None:
-    """Keep removing replicas and adding them back, so that they start from a snapshot.
+    """Keep reassigning partitions of the delay topic and its target to random brokers, so that new
+    replicas have to start from a Raft snapshot.
 
-    A run that loses a disk skips this: it needs all replicas, and the controller re-replicates
-    them.
+    Do nothing in a run in which a broker loses its disk. Such a run needs all replicas to survive
+    the loss, and its controller creates new replicas anyway.
     """
     client = context.cluster.client()
     while not context.healed and LOST_DISK not in context.planned:

@@ -18,7 +18,8 @@ from metadata.cluster import feature_levels as levels
 
 NAME: Final = "swarm"
 STORM_S: Final = 3.0
-"""The last fault begins before this time."""
+"""In a swarm test, all random faults begin within this many virtual seconds after the clients have
+started."""
 KIB: Final = 1024
 UNSYNCED_BYTES: Final = 200 * KIB
 
@@ -79,10 +80,12 @@ ACTIVITIES: Final = {
     "mirror": 1,
     "recovery": 1,
 }
-"""SIDE_WORKLOADS and ACTIVITIES map each name to the feature level that it needs."""
+"""A swarm test may run these background activities beside its workload. Like SIDE_WORKLOADS, this
+maps each name to the lowest feature level of the cluster that supports it."""
 HISTORIES: Final = {"restore": 1, "clone": 1, "staging": levels.TIERED_STORAGE}
-"""These activities start a second cluster from the first one's data. They have their own random
-numbers, so they change no other draw."""
+"""These activities of a swarm test start brokers from copies of disks: a restore from snapshots, a
+cloned broker, and a staging copy of the cluster. Each maps to the feature level that it needs. They
+are chosen with a separate random generator, so they do not affect a seed's other choices."""
 DEAD_LETTER_TOPICS: Final[Mapping[str, dict[str, str]]] = {
     "plain": {},
     "compacted": {"cleanup.policy": "compact", "segment.bytes": "2000"},
@@ -122,7 +125,8 @@ class Draw(NamedTuple):
     """Each item lists the FEATURES of one ledger: an extra topic whose writer remembers every
     record that it sent."""
     queue_feature: str = ""
-    """The topic of the workload `share` has this one of the FEATURES, or none if it is empty."""
+    """This names the entry of FEATURES, such as `compaction`, whose settings the topic of the
+    share-group workload gets. If it is empty, the topic gets none."""
     activities: tuple[str, ...] = ()
     steps: tuple[ScheduledFault, ...] = ()
     lone_faults: tuple[str, ...] = ()
@@ -131,8 +135,9 @@ class Draw(NamedTuple):
     """The cluster is bootstrapped at this feature level, and upgraded while the faults run."""
     settings: tuple[tuple[str, str], ...] = ()
     tiny_share: float = 0.0
-    """This share of the code's thresholds (`raftlog.thresholds`) get a tiny value, so that short
-    runs reach them."""
+    """This is the fraction of the brokers' internal thresholds that are set to a tiny value.
+    Thresholds (`raftlog.thresholds`) are the sizes and counts at which the code takes another path,
+    which short runs would otherwise never reach."""
     wal_part_bytes: int = 64 * KIB
     has_little_memory: bool = False
     """If True, producers have to wait for the disk once UNSYNCED_BYTES are unsynced."""

@@ -39,15 +39,16 @@ LIVE_ONLY: Final = (
 
 
 class Pause(processes.PauseFault):
-    """Pauses brokers. A virtual pause ends by itself, so the evidence of its effect is collected at
-    its start."""
+    """Pauses broker processes, as SIGSTOP would. A simulated pause ends by itself at the scheduled
+    time, so the check that the brokers really are paused is made right at its start."""
 
     def inject(self, system: Any, nodes: list[int]) -> None:
         super().inject(system, nodes)
         super().observe(system)
 
     def observe(self, system: Any) -> None:
-        """Do nothing, because `inject` has already observed the pause."""
+        """Do nothing. Other faults check here, just before their end, whether they had an effect; a
+        pause has already done so in `inject`."""
 
 
 class PauseKill(Pause, processes.PauseKillFault):
@@ -89,8 +90,9 @@ class BrokerFault(processes.NodeFault):
         self._evidence = on_nodes(sorted(self._met), f"{{}} {self.met}", f"no node {self.met}")
 
     def has_met(self, broker: SimBroker) -> bool:
-        """Return whether the broker's state shows the fault's effect now. A fault may instead add
-        the broker to `_met` itself."""
+        """Return whether the broker's current state shows that the fault has affected it, for the
+        report. Subclasses either override this, or add affected brokers to the set `_met`
+        themselves."""
         return False
 
     def end(self, system: Any) -> None:
@@ -196,10 +198,12 @@ class DiskHang(BrokerFault):
 
 
 class DiskCold(BrokerFault):
-    """Keeps evicting the partitions' files from the page cache.
+    """Keeps evicting the partitions' files from a broker's page cache, so that reads have to go to
+    the disk.
 
-    Their reads take up to 30 ms. A few hang for longer than the timeout, or fail for lack of memory
-    or of a descriptor. On some disks even the newest records have to be read by the reader threads.
+    Such reads take up to 30 ms. A few hang for longer than the broker's read timeout, or fail for
+    lack of memory or of a file descriptor. On some simulated disks even the newest records cannot
+    be read on the event loop, and have to go through the broker's reader threads.
     """
 
     changes_s = 0.05

@@ -1,7 +1,8 @@
-"""Compares what leaders say about their replicas with what these have, during a whole run.
+"""Checks throughout a simulated run that leaders do not report lagging replicas as in sync.
 
-`quorate cluster status` is healthy only if no leader reports a replica as behind. So a replica that
-its leader does not report must have all that was committed longer ago than the stated bound.
+`quorate cluster status` calls a cluster healthy only if no leader reports a replica as behind, so
+those reports must be right. A replica that counts as in sync must have every entry that was
+committed more than LAG_MAX_US ago.
 """
 
 from __future__ import annotations
@@ -60,8 +61,9 @@ class HealthCheck:
         reactor.post_at(now_us + LOOK_US, self._look)
 
     def _has_current_clone(self, replica: ReplicaId, group: int) -> bool:
-        """Return whether a clone of this directory is up to date. A leader that has only met the
-        clone rightly reports the clone's state."""
+        """Return whether a second broker process, started from a copy of this replica's data
+        directory, is up to date in the Raft group. The leader may be connected to that copy instead
+        of the original, and is then right to report the replica as in sync."""
         clones = [it for it in self._cluster.brokers[replica.node].clones if it.replica == replica]
         held = [clone.broker.engine.groups.get(group) for clone in clones]
         return any(each is not None and each.node.stable >= self._due[group] for each in held)
@@ -70,10 +72,11 @@ class HealthCheck:
         return {each.replica: each.broker.engine for each in self._cluster.running()}
 
     def _led(self, engines: dict[ReplicaId, Engine]) -> Iterator[tuple[Engine, Group]]:
-        """Yield the groups whose leader is confirmed and in the latest term.
+        """Yield each Raft group's current leader, as its broker's engine and its group object. It
+        must be in the highest term seen, and have committed an entry of that term.
 
-        A deposed leader's reports do not matter: health uses its successor's, or notices that there
-        is none.
+        Deposed leaders are left out: the cluster's health check uses their successors' reports, or
+        notices that there is no leader.
         """
         for engine in engines.values():
             for group in engine.groups.values():

@@ -43,7 +43,9 @@ class MemberClient(QueueClient):
         return await self._work(self._member, value if f == "copy" else None)
 
     async def _work(self, member: WorkloadMember, shift: int | None) -> list[Any]:
-        """Poll, and copy the records to the keys plus `shift`, if given."""
+        """Poll as a member of the consumer group, commit the offsets, and return the
+        micro-operations for the history. If `shift` is given, first copy each polled record from
+        its partition `key` to partition `key + shift`."""
         moved = await self._keep_up(member)
         polled = await self._poll()
         done = [*moved, polled]

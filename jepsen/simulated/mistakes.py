@@ -1,8 +1,11 @@
 """Faults in which an operator mishandles or loses a broker's data directory, and then repairs it.
 
-Raft is only safe while replicas keep their votes and acknowledgements. So a directory is lost, or
-goes back in time, only when all groups can do without what it has promised; otherwise the fault has
-no effect. A run has at most one of these faults, and needs `operator` to re-replicate the broker.
+Raft is only safe while replicas remember their votes and the entries that they have acknowledged.
+So these faults wipe a directory, or put an older copy in its place, only at a moment when no Raft
+group depends on it. If no such moment comes, the fault does nothing.
+
+A run has at most one of these faults. It also needs the simulated operators (`operator`), who
+restore the broker's replicas afterwards.
 """
 
 from __future__ import annotations
@@ -29,18 +32,20 @@ from raftlog.errors import RaftError
 from raftlog.types import ReplicaId
 
 COPY: Final = "clone:copy"
-"""This fault clones a broker with its directory. It may only hit a broker that the operator keeps
-without votes and replicas."""
+"""This names the fault that starts a second broker process from a copy of a broker's data
+directory. Two processes with one identity could vote twice, so it may only hit a broker to which
+the simulated operators give no replicas and no vote."""
 LOSSES: Final = ("lost-disk", "old-copy", "clone:twin", COPY)
-"""The faults that end with a directory that is gone for good."""
+"""These faults end with a data directory being wiped or discarded, so its replicas are lost
+permanently."""
 NAMES: Final = ("file-modes", *LOSSES)
 LOOK_US: Final = 100_000
 CHANCE_US: Final = 5 * US
-"""A fault waits up to this long for a moment at which the cluster can do without the broker's
-directory."""
+"""Before a fault destroys a broker's data directory, it waits up to this long until every Raft
+group has a majority without that directory. If the time runs out, the fault does nothing."""
 CURE_US: Final = 40 * US
-"""The repair after a fault waits up to this long until the cluster can do without the broker's
-directory."""
+"""To repair a fault, a broker's data directory may have to be discarded. The repair waits up to
+this long until every Raft group has a majority without that directory; otherwise the run fails."""
 DENIED: Final = os.strerror(errno.EACCES)
 
 
@@ -90,11 +95,12 @@ def _nodes_of_others(cluster: SimCluster, node: int) -> Iterator[tuple[int, Node
 
 
 def is_dispensable(cluster: SimCluster, replica: ReplicaId) -> bool:
-    """Return whether every Raft group would keep a majority without this directory.
+    """Return whether a broker's data directory, identified by `replica`, can be destroyed now
+    without costing any Raft group its majority.
 
-    That must hold in each configuration and each assignment that another broker knows, and all
-    other brokers must be running. The directory's broker must be fenced, or new partitions could be
-    placed on it.
+    That must hold for every Raft configuration and replica assignment that another broker knows,
+    and all other brokers must be running. The directory's own broker must be fenced, or new
+    partitions could still be placed on it.
     """
     others = [broker for broker in cluster.brokers.values() if broker.node != replica.node]
     if not all(broker.running for broker in others):
@@ -130,17 +136,19 @@ class Mistake(Fault):
         raise NotImplementedError
 
     async def _drops(self, broker: SimBroker, limit_us: int) -> bool:
-        """Kill a broker, and wait until the cluster can do without its directory."""
+        """Kill a broker, and wait until every Raft group has a majority without its data directory.
+        Return False if that takes longer than `limit_us`."""
         _kill(broker)
         return await until(
             self._cluster, lambda: is_dispensable(self._cluster, broker.replica), limit_us
         )
 
     async def _drop(self, broker: SimBroker) -> None:
-        """Kill a broker, and wait until the cluster can do without its directory, or raise
-        Violation.
+        """Kill a broker, and wait until every Raft group has a majority without its data directory.
+        Raise Violation if that never happens.
 
-        While a Raft group still needs the broker, it is started again for a while between attempts.
+        Between attempts the broker is started again for a while, so that the groups which still
+        need it can make progress.
         """
         for _ in range(CURE_US // CHANCE_US):
             if await self._drops(broker, CHANCE_US):
@@ -210,10 +218,12 @@ class FileModes(Mistake):
 
 
 class StaleDirectory(Mistake):
-    """Runs a broker on an earlier snapshot of its volume, and then gives it a new, empty directory.
+    """Restarts a broker on an outdated snapshot of its volume, and later repairs that by giving it
+    a new, empty data directory.
 
-    The copy is only started once the other voters of each group have all that the broker has
-    acknowledged, and a leader in a term as late as its last vote.
+    The snapshot has forgotten votes and acknowledged entries, which could break Raft's safety. So
+    it is only started once, in each Raft group, the other voters have all entries that the broker
+    has acknowledged, and follow a leader whose term is at least that of the broker's last vote.
     """
 
     async def run(self) -> None:
@@ -252,11 +262,14 @@ class StaleDirectory(Mistake):
 
 
 class Clone(Mistake):
-    """A second machine runs with a broker's settings, beside the original.
+    """Starts a second machine with a broker's settings and node id, while the original keeps
+    running.
 
-    A `twin` has formatted a directory of its own, and is thrown away. A `copy` has a snapshot of
-    the original's volume: two processes speak for one directory, which is formatted again in the
-    end. That is only done to a broker that votes nowhere.
+    - In the variant `twin`, the second machine has a newly formatted data directory, and is
+      discarded at the end.
+    - In the variant `copy`, it has a snapshot of the original's volume, so two processes claim the
+      same directory id. This is only done to a broker that is a voter in no Raft group. At the end
+      the original gets a new, empty directory.
     """
 
     variants: ClassVar = ("twin", "copy")

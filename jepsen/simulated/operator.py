@@ -1,11 +1,13 @@
-"""Simulates several operators who administer the cluster at random, while the brokers' periodic
-tasks run every second or so.
+"""Simulates several human operators who administer the cluster at random, while the brokers'
+periodic tasks, such as retention, run about once a second.
 
-The operators send what the commands send, and plan by one broker's metadata image, which may be
-outdated. The cluster may refuse them, but only for a reason that fits the request. After the last
-fault they undo their drains and throttles, and re-replicate the brokers. Then no broker may have
-exited, and nothing may be stuck: every reassignment completes, the wanted brokers vote, and every
-partition accepts a record.
+The operators send the same requests as the `quorate` commands. They plan from one broker's copy of
+the cluster metadata, which may be outdated. The cluster may refuse a request, but only with an
+error that fits it.
+
+After the last fault the operators undo their drains and throttles, and restore lost replicas. Then
+no broker may have exited, and nothing may be stuck: every reassignment completes, the metadata
+quorum has the requested voters, and every partition accepts a record.
 """
 
 from __future__ import annotations
@@ -105,8 +107,9 @@ LOSSY_CHOICES: Final[Mapping[str, Sequence[str]]] = {
     "cleanup.policy": ("compact", "compact,delete"),
     "min.cleanable.dirty.ratio": ("0",),
 }
-"""These settings may delete records, so they are only for the operators' own topics, which no
-checker counts."""
+"""The simulated operators choose from these topic settings and values for the topics that they
+create themselves. Some of the settings delete records, so they are never applied to the workload's
+topic, whose records are checked."""
 OWN_TOPICS: Final = ("own-a", "own-b")
 OWN_CONFIGS: Final = (
     {"segment.bytes": "1024"},
@@ -117,7 +120,8 @@ OWN_CONFIGS: Final = (
 IMPORTED: Final = "imported"
 """The operators import batches into this topic at offsets that they choose."""
 DELAY_TOPIC: Final = "room"
-"""This delay topic delivers to one of the operators' own topics."""
+"""The simulated operators create a delay topic of this name. It holds records until they are due,
+and then delivers them to another topic that the operators have created."""
 PARTITIONS_MAX: Final = 3
 GONE: Final = (ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.UNKNOWN_TOPIC_ID)
 UNPLACED: Final = (ErrorCode.INVALID_REPLICA_ASSIGNMENT, ErrorCode.INVALID_REPLICATION_FACTOR)
@@ -129,8 +133,12 @@ Operation = Callable[[SimClient], Awaitable[bool]]
 
 
 async def prepare(context: SimulatedContext) -> None:
-    """Throttle replication for odd seeds, so that moves are slow. Drain a broker that will be
-    cloned with its directory, so that it gets no replicas."""
+    """Set the cluster up for the simulated operators, before the faults begin.
+
+    With an odd seed, throttle replication so that reassignments are slow. If the run is going to
+    start a copy of the last broker (`mistakes.COPY`), drain that broker, so that it gets no
+    replicas.
+    """
     cluster = context.cluster
     changes = {"": {LEADER_RATE: RATES[0]}} if cluster.seed % 2 else {}
     if mistakes.COPY in context.planned:
@@ -141,8 +149,8 @@ async def prepare(context: SimulatedContext) -> None:
 
 
 async def administer(context: SimulatedContext, random: Random, count: int = OPERATORS) -> None:
-    """Run `count` operators until the faults end. Then undo their limits, and check that nothing is
-    stuck."""
+    """Run `count` simulated operators, who take random administrative actions until the faults end.
+    Then undo their throttles and drains, and check that nothing in the cluster is stuck."""
     operators = _Operators(context, random)
     for task in [context.cluster.spawn(operators.work()) for _ in range(count)]:
         await task
@@ -257,8 +265,9 @@ class _Operators:
         return bool(moving) and await self._reassign(client, {self._random.choice(moving): None})
 
     def _re_replications(self) -> Plan:
-        """Return a plan that reassigns each partition with a replica in a lost directory to the
-        same brokers, which copies that replica again."""
+        """Return a reassignment plan for the partitions that have a replica in a lost data
+        directory. It names the same brokers again, which makes the broker with a new directory copy
+        the replica afresh."""
         image = self._image
         present = {broker.replica for broker in image.brokers.values()}
         found = _partitions(image).items()
@@ -320,9 +329,11 @@ class _Operators:
     # --- brokers
 
     async def _decommission(self, client: SimClient) -> bool:
-        """Take a random broker's vote and replicas, and unregister it once it is empty.
+        """Decommission a random broker: remove it from the metadata quorum, move its replicas away,
+        and unregister it once it is empty. Return False if another broker is already leaving.
 
-        Partitions that are on all brokers lose a replica, as the command advises.
+        A partition that is on all brokers has nowhere to move, so its replication factor is
+        lowered, as `quorate broker decommission` advises.
         """
         if len(self._usable) < BROKERS:
             return False  # another one is leaving
@@ -347,11 +358,11 @@ class _Operators:
             self._usable = sorted([*self._usable, node])
 
     async def _pending_operation(self, client: SimClient) -> bool:
-        """Ask the controller to re-replicate or decommission a broker, or cancel the broker's
-        pending operation.
+        """Ask the controller to re-replicate or decommission a random broker in the background. If
+        the broker already has such an operation pending, cancel that instead.
 
-        Only a broker without a vote is decommissioned, because the operators keep enough voters
-        themselves.
+        A voter of the metadata quorum is re-replicated, and any other broker decommissioned. That
+        way only the operators remove voters, and can make sure that enough remain.
         """
         node = self._random.choice(self._usable)
         if any(each.broker_id == node for each in await pending_operations.listed(client)):
@@ -368,7 +379,8 @@ class _Operators:
         return node not in used and node not in image.voters
 
     async def _remove(self, client: SimClient, node: int) -> None:
-        """Stop an empty broker, and remove it. It is started again, and joins as a new one."""
+        """Stop a broker that has no replicas left, and unregister it. Then start it again, so that
+        it registers as a new broker."""
         broker = self._cluster.brokers[node]
         request = wire.unregister_broker.UnregisterBrokerRequest(broker_id=node)
         async with kept_down(self._cluster, broker):
@@ -453,8 +465,9 @@ class _Operators:
         return [name for name in OWN_TOPICS if image.topic(name) is not None]
 
     async def _create(self, client: SimClient) -> bool:
-        """Create one of the operators' own topics, and fill a few segments for retention,
-        compaction or uploads to work on."""
+        """Create a topic for the simulated operators to experiment on, and fill a few segments, so
+        that retention, compaction or tiered storage has work to do. Return False if all such topics
+        exist."""
         random, missing = self._random, sorted({*OWN_TOPICS} - {*self._own()})
         if not missing:
             return False
@@ -500,8 +513,9 @@ class _Operators:
         return False
 
     async def _import(self, client: SimClient) -> bool:
-        """Import a batch, perhaps after a gap in the offsets or with a new log start. Sometimes end
-        the import and delete the topic instead."""
+        """Append a batch at a chosen offset to the topic IMPORTED, through the import API that
+        mirrors and restores use. It may leave a gap in the offsets, or advance the log start.
+        Sometimes end the import and delete the topic instead."""
         random, partition = self._random, TopicPartition(IMPORTED, 0)
         if self._image.topic(IMPORTED) is None:
             own = {imports.SOURCE: "an operator", "segment.bytes": "1024"}

@@ -31,7 +31,8 @@ class SimulationPlan(NamedTuple):
     mutants: tuple[str, ...] = ()
     """Names of deliberate bugs to add to the brokers: see `jepsen.mutants`."""
     given: swarm.Draw | None = None
-    """A test may give the scenario `swarm` this, in place of what the seed draws."""
+    """This overrides the mix of features and faults that the scenario `swarm` would choose from the
+    seed. Tests set it to run a specific mix."""
 
     @property
     def draw(self) -> swarm.Draw | None:
@@ -55,8 +56,9 @@ class SimulationPlan(NamedTuple):
         return self.faults if isinstance(self.faults, str) else ",".join(self.faults) or "none"
 
     def steps(self) -> list[tuple[int, ScheduledFault]]:
-        """Return the faults to inject, with their numbers, in order of time. The extra fault of
-        `Scenario.cold` comes last."""
+        """Return the faults to inject in order of time, each with its number in the schedule. If
+        the scenario also evicts the page cache throughout the run (`Scenario.cold`), that fault is
+        listed last."""
         drawn = sorted(self.scenario.steps(self.random("schedule")), key=lambda step: step.at_s)
         if self.scenario.cold and self.seed % 2:
             drawn.append(
@@ -66,7 +68,8 @@ class SimulationPlan(NamedTuple):
 
     @property
     def is_tiered(self) -> bool:
-        """The topic is tiered if a fault of the object store is scheduled, whatever `only` is."""
+        """Return whether the run uses tiered storage, which it does if its schedule has a fault of
+        the object store. That holds even if `only` leaves the fault out."""
         steps = self._replace(only=None).steps()
         return any(step.fault.startswith("bucket") for _, step in steps)
 

@@ -1,7 +1,8 @@
-"""Members of consumer, share and streams groups that often join again with their id and epoch 0.
+"""Tests members of consumer, share and streams groups that often rejoin with their old member id
+and epoch 0, as clients do after losing their partitions.
 
-Clients do that when they have lost their partitions. Such a member is never fenced, and after the
-faults it gets all partitions back.
+The coordinator must never fence such a member, and after the faults it must assign all partitions
+to it again.
 """
 
 from __future__ import annotations

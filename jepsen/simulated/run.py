@@ -52,13 +52,15 @@ SLOW: Final = LinkQuality(delay_min_us=5_000, delay_max_us=20_000)
 
 
 class Parameters(NamedTuple):
-    """The random parameters of a run that do not concern the faults. Each run has few
-    difficulties; many runs have all of them."""
+    """The randomly chosen conditions of a simulated run, other than its faults: record size,
+    segment size, network quality and the limit on open files. One run gets few harsh values, but
+    many runs together cover them all."""
 
     padding_bytes_max: int
     """Maximum size of the padding in each record."""
     segment_bytes: int
-    """Small segments are rolled often, and recovered after a crash."""
+    """This is the `segment.bytes` of the workload's topic. Small values make the brokers roll
+    segments often, which exercises their recovery after a crash."""
     wire: LinkQuality
     """Every link of the network has this delay and loss."""
     spare_descriptors: int
@@ -202,7 +204,8 @@ class SimulatedRun:
         return ClientWorker(context, number, Random(f"user/{self.cluster.seed}/{number}"))
 
     async def _disturb(self) -> None:
-        """Inject all faults, and wait until all brokers are up."""
+        """Inject all scheduled faults, and run the scenario's script if it has one. Then start the
+        brokers that are still down, and let the clients work for the scenario's calm period."""
         for fault in [self.cluster.spawn(self._fault(*step)) for step in self._plan.steps()]:
             await fault
         if self._scenario.script is not None:

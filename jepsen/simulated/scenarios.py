@@ -60,13 +60,13 @@ class Scenario(NamedTuple):
     """The cluster has this many brokers. The first three are the initial voters of the metadata
     quorum."""
     light: bool = False
-    """If True, the clients are few and slow, which leaves the processor's time to the background
-    task."""
+    """If True, the workload has only a few slow clients, so that the simulation spends its CPU time
+    on the scenario's background task or script."""
     prepare: Callable[[SimulatedContext], Awaitable[None]] | None = None
     """This runs after the brokers have started, and before the workload's topic is created."""
     script: Callable[[SimulatedContext], Awaitable[None]] | None = None
-    """This builds a rare situation step by step, after the scheduled faults and while the clients
-    work."""
+    """This optional coroutine drives the cluster step by step into a situation that random faults
+    seldom reach. It runs after the scheduled faults, while the clients are still working."""
 
 
 def _to_each(faults: Sequence[str], random: Random) -> list[str]:
@@ -88,9 +88,11 @@ def _power(random: Random) -> Iterator[ScheduledFault]:
 
 
 def _behind(random: Random) -> Iterator[ScheduledFault]:
-    """Records are deleted while a broker is down that never had them, so it needs snapshots.
+    """Yield the faults of the scenario `behind`: a broker is down for 1.5 s, twice, and each time a
+    further power failure hits the cluster while it catches up.
 
-    Meanwhile, other brokers lose power.
+    The scenario's background task deletes records meanwhile. So the broker misses entries that the
+    leader no longer has, and must catch up from a snapshot.
     """
     for at_s in (0.0, 4.0):
         yield ScheduledFault(at_s, f"power:one {random.choice(NODES)}", 1.5)
@@ -98,7 +100,8 @@ def _behind(random: Random) -> Iterator[ScheduledFault]:
 
 
 def _rot(random: Random) -> Iterator[ScheduledFault]:
-    """Bits flip on disks while brokers are down or lagging."""
+    """Yield faults that flip bits in a replica's files, each while a broker is down after a kill or
+    a power failure."""
     for number in range(4):
         at_s = 2.5 * number + random.uniform(1, 2)
         yield ScheduledFault(at_s, f"{random.choice(ENDS)} {random.choice(NODES)}", 1)

@@ -72,7 +72,8 @@ class _Partition:
         await _until(self._cluster, is_over, f"the move to {nodes}")
 
     async def add_learner(self, *nodes: int) -> None:
-        """Begin a move, and return in the moment in which the leader adds a learner."""
+        """Start to reassign the partition to these brokers, and return as soon as its leader has
+        added a new replica as a Raft learner."""
 
         def is_added() -> bool:
             return any(
@@ -109,11 +110,12 @@ async def _until(
 
 
 async def brief_leader(context: SimulatedContext) -> None:
-    """Test that a replica which lacks a committed record cannot win an election after a very short
-    leadership.
+    """Test that a replica which lacks a committed record cannot win an election, even right after a
+    leader that lasted only a moment.
 
-    Two replicas have the record, and restart. Their new leader dies as soon as the other hears of
-    it. Then the third, which lacks the record, asks for votes first.
+    Of three replicas, two commit a record while the third is down. Both restart and elect a leader,
+    which is killed as soon as its follower has heard from it. Then the third replica starts, and
+    campaigns before the follower does.
     """
     cluster, brokers = context.cluster, context.cluster.brokers
     partition = await _Partition.on(cluster, 1, 2, 3)
@@ -174,10 +176,13 @@ async def hung_leader(context: SimulatedContext) -> None:
 
 
 async def empty_voter(context: SimulatedContext) -> None:
-    """Test that a stale replica cannot be elected by the vote of a new, empty one.
+    """Test that a stale replica cannot become leader with the vote of a newly created, empty
+    replica.
 
-    Broker 4 misses a move and a record. It then only reaches broker 5, which it takes for a voter,
-    but whose replica was deleted and is new.
+    Broker 4 is cut off, and misses both a reassignment that removes brokers 4 and 5 and a later
+    record. Broker 5 then gets a new, empty replica of the partition. Broker 4 is reconnected to
+    broker 5 alone, which is still a voter in its outdated configuration, and must not win an
+    election.
     """
     cluster = context.cluster
     partition = await _Partition.on(cluster, 1, 4, 5)
@@ -201,8 +206,13 @@ async def empty_voter(context: SimulatedContext) -> None:
 
 
 async def moved_back(context: SimulatedContext) -> None:
-    """Test that a replica which has left a broker and returned keeps its records when the broker
-    crashes, and replays the metadata about its leaving."""
+    """Test that a broker does not delete a current replica when it replays old metadata after a
+    crash.
+
+    The partition is moved away from the broker and back, and gets a record. After a crash, the
+    broker replays the metadata record that moved the partition away, and must still keep the new
+    replica and its record.
+    """
     cluster, broker = context.cluster, context.cluster.brokers[1]
     partition = await _Partition.on(cluster, 1)
     await partition.move(2)

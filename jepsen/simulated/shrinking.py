@@ -1,6 +1,8 @@
-"""Finds the faults that are necessary for a failure, by omitting each of them once.
+"""Reduces a failing simulated run to the faults that are necessary for the failure, by rerunning it
+with each fault omitted in turn.
 
-`raftlog.testing.shrinking` does this with the thousands of inputs of a single group.
+`raftlog.testing.shrinking` does the same for the simulation of a single Raft group, which has
+thousands of inputs instead of a few faults.
 """
 
 from __future__ import annotations

@@ -87,8 +87,12 @@ class LateMount(StartCrash):
 
 
 class FolderModes(StartCrash):
-    """Folders of partitions get a wrong owner while the broker runs. It must go on without those
-    replicas. They return at a later start, which is interrupted."""
+    """Makes some partition folders inaccessible while a broker runs, as a wrong file owner would.
+    The broker must keep running with those replicas offline.
+
+    Then the permissions are repaired and the broker is restarted, with crashes during its starts.
+    The replicas must come back online.
+    """
 
     async def run(self) -> None:
         cluster, broker, random = self._cluster, self._broker, self.random

@@ -185,7 +185,8 @@ class FaultedBrokers:
             process.pause(self.until_us)
 
     def hold(self, node: int) -> SimBroker:
-        """Let `heal` restart this broker if it stops."""
+        """Return the broker, and note that this fault may stop it, so that `heal` restarts it if it
+        is down when the fault ends."""
         self._down.append(self.cluster.brokers[node])
         return self._down[-1]
 

@@ -43,13 +43,14 @@ CONFIGS: Final = {
 }
 CLIENTS, RATE = 3, 36.0
 PADDING_BYTES_MAX: Final = 1200
-"""Records are padded by up to this much, so that few operations, which make a seed cheap, still
-fill many segments."""
+"""In runs with tiered storage, records are padded by up to this many bytes. Such runs do few
+operations, to be fast, and the padding lets them fill many segments anyway."""
 PASSING: Final = "passing"
 """The topic that is deleted during the faults."""
 LATE_US_MAX: Final = 2 * US
-"""A failed request takes effect at most this late, which is less than the time for which the
-controller watches a deleted topic's folder."""
+"""A request to the simulated object store that was reported as failed may still take effect up to
+this much later. That is shorter than the time for which the controller keeps removing late objects
+of a deleted topic."""
 SLOW_US_MAX: Final = 400_000
 PAGE_OBJECTS: Final = (5, 20, 1000)
 FAILED: Final = ObjectStoreUnavailable("the simulated store has failed")
@@ -60,7 +61,8 @@ FOREIGN: Final = ("", "/.keep", "/0.log", "/manifest-old", "/copy/manifest", "/n
 folder marker is listed."""
 REPLAY_POLLS_MAX: Final = 3
 FIRST_REPLAY: Final = 100
-"""The number of the first client that replays."""
+"""The extra consumers that reread a partition from its start get client numbers above this one, so
+that they do not replace the workload's clients."""
 
 
 class Weather:
@@ -171,11 +173,13 @@ class Tiers:
         self._has_offsets = isinstance(workload, QueueWorkload) and not isinstance(
             workload, CopyWorkload
         )
-        """If True, the workload's checker understands replays and deleted records, so the run
-        includes them."""
+        """This is True if the workload's checker can cope with extra consumers that reread
+        partitions, and with DeleteRecords. Only then does the run add those two activities."""
 
     async def use(self) -> None:
-        """Do all that users do beside the workload, until the heal."""
+        """Exercise tiered storage beside the workload until the faults end: reassign replicas, and
+        create and delete a tiered topic. If the workload allows it, also reread partitions from
+        their start, and delete records."""
         work = [self._move(), self._pass_by()]
         if self._has_offsets:
             work += [self._replay(), self._trim()]
@@ -187,7 +191,8 @@ class Tiers:
         return not self._context.healed
 
     async def _replay(self) -> None:
-        """New clients read one partition from its start, as a part of the history."""
+        """Until the faults end, keep starting new consumers that read a random partition from its
+        start, and record their polls in the history."""
         context, number = self._context, FIRST_REPLAY
         while await self._goes_on(1):
             number += 1
@@ -223,8 +228,8 @@ class Tiers:
     async def _pass_by(self) -> None:
         """Create a tiered topic, and delete it while its segments are being uploaded.
 
-        With a single replica, its leader goes on uploading even while it is cut off from the
-        controller.
+        The topic may get a single replica. Its leader then needs no peers, and goes on uploading
+        even while it is cut off from the controller and unaware of the deletion.
         """
         client, random = self._cluster.client(), self._random
         with suppress(ClientError):  # the proof of the store fails with the store

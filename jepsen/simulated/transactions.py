@@ -20,7 +20,8 @@ from partitions.testing.transactions import SimCommitter, TransactionalProducer
 TIMEOUT_MS: Final = 3_000
 """After this time, the coordinator aborts an abandoned transaction."""
 LIMIT_US: Final = 5_000_000
-"""A client whose transaction takes longer is replaced. It continues nevertheless."""
+"""If a commit or abort takes longer than this, its outcome is recorded as unknown and a new client
+takes over. The old client still goes on with the transaction, as a zombie."""
 RECORDS_MAX: Final = 30
 """A batch has at most this many records, so that it is smaller than `max.message.bytes` even with
 the longest padding."""
@@ -28,14 +29,16 @@ KILLED_AT, PAUSED_AT, ABORTED_AT = 0.003, 0.006, 0.05
 """These are the cumulative probabilities that a transaction's client is killed, is paused, or
 aborts on purpose."""
 IMPATIENT: Final = 0.03
-"""The probability that a client is replaced while its transaction ends: it may still commit."""
+"""This is the probability that a client does not wait for the outcome of its commit or abort. A new
+client then takes over, while the old transaction may still commit."""
 IMPATIENT_US_MAX: Final = 5_000
 KILLED: Final = Unknown("killed")
 ON_PURPOSE: Final = Failed("on purpose")
 COMMITTED: Final = Exception("committed")
 PAUSED_US_MAX: Final = 8_000_000
 STABLE_US: Final = 50_000
-"""Pause before offsets of an open transaction are requested again."""
+"""A consumer waits this long before it repeats an offset fetch that failed with
+UNSTABLE_OFFSET_COMMIT, because an open transaction has pending offsets."""
 STABLE_TIMES_MAX: Final = 100
 EXCLUDED: Final = frozenset(
     [
@@ -49,12 +52,14 @@ EXCLUDED: Final = frozenset(
 """A producer gets these errors when it was fenced, or when its consumer group has rebalanced. They
 are no anomaly."""
 TIMED_OUT: Final = ErrorCode.INVALID_TXN_STATE
-"""This error is expected too if the transaction ends while a partition verifies it, or, as in
-Kafka, if a commit arrives just after a timeout or the client's successor has aborted it."""
+"""This error is no anomaly if the transaction may already be over, because it timed out or the
+client's successor aborted it. A produce request gets it if the transaction ends while the partition
+verifies it, and, as in Kafka, so does a commit that arrives just after the abort."""
 
 
 class _Offsets(NamedTuple):
-    """What a transaction has read as a member of a group."""
+    """The consumer offsets to commit in a transaction (`ends`), and the identity of the group
+    member that commits them (`who`)."""
 
     who: SimCommitter
     ends: Mapping[tuple[str, int], int]
@@ -207,7 +212,12 @@ class SimTransactionClient(MemberClient):
         return Failed(str(problem))
 
     async def _stumble(self) -> Exception | None:
-        """Be killed or paused, or abort, but usually do nothing."""
+        """Decide at random whether the client misbehaves before it ends its transaction, which it
+        seldom does.
+
+        Return KILLED if it is to die, ON_PURPOSE if it is to abort, and otherwise None, possibly
+        after a long pause.
+        """
         draw = self._fate.random()
         if draw < KILLED_AT:
             return KILLED

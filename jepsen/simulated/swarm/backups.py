@@ -1,5 +1,6 @@
-"""Tests backups in a swarm run: two writers and a prune work on one backup at once, with wrong
-clocks, and a restore follows."""
+"""Tests backups in a simulated run. Two backup commands and a command that prunes old backups work
+on the same repository at once, with wrong clocks. Afterwards the backup is restored into another
+cluster."""
 
 from __future__ import annotations
 
@@ -24,9 +25,11 @@ from partitions.testing.copies import Violation
 
 
 class Backups(Copying):
-    """Backs up the cluster during the faults, and restores it afterwards.
+    """Backs up the cluster repeatedly during the faults, and afterwards restores the backup into a
+    second cluster.
 
-    No recovery point may ever lack an object, and the last one must equal the source.
+    Each completed backup (recovery point) must have all its objects in the object store at all
+    times. The cluster restored from the last one must equal the source.
     """
 
     async def prepare(self) -> None:

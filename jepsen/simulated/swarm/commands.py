@@ -82,7 +82,8 @@ def newest_image(cluster: SimCluster) -> MetadataImage:
 
 
 async def move(context: SimulatedContext, random: Random) -> None:
-    """Move any partitions until the heal, and keep the number of their replicas."""
+    """Keep reassigning random partitions of any topic to random brokers until the faults end,
+    without changing their replication factor."""
     cluster = context.cluster
 
     async def work(command: SimCommand) -> None:

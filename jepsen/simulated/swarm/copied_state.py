@@ -1,7 +1,8 @@
-"""Changes and compares what a backup or mirror copies besides records and offsets: users, ACLs and
-delay topics.
+"""Changes and compares the state that a backup or mirror copies besides records and offsets: users,
+ACLs, and the pending records of delay topics.
 
-The checks ask the brokers, and use nothing of the comparison that is under test.
+The checks query both clusters directly. They do not use the backup's or mirror's own comparison,
+which is itself under test.
 """
 
 from __future__ import annotations

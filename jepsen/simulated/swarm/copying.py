@@ -1,6 +1,8 @@
-"""Backups and mirrors of the whole cluster, by commands that are killed at any point.
+"""Tests copying a whole simulated cluster to a second one, by backup and restore or by mirroring,
+with commands that are killed at random points.
 
-A command may fail. If a restore or a promotion succeeds, the copy must equal the source.
+A command may fail. But if a restore succeeds, or a mirror's promotion (the failover that makes its
+topics writable), the copy must equal the source.
 """
 
 from __future__ import annotations
@@ -136,10 +138,12 @@ class Copying:
 
 
 class Mirroring(Copying):
-    """Tests two concurrent mirrors with wrong clocks, and then a promotion in two steps.
+    """Tests two mirror commands that copy the cluster to the same target at once, with wrong
+    clocks. Then it fails over to the target with `mirror promote`: first one topic, and later the
+    others.
 
-    The source goes on changing after each step. With an odd seed, the target has a topic and a
-    committed offset of its own.
+    The source keeps changing after each promotion, which must not affect what was promoted. With an
+    odd seed, the target already has a topic and a committed offset that conflict with the source's.
     """
 
     async def prepare(self) -> None:
@@ -219,7 +223,8 @@ class Mirroring(Copying):
             await self._compare(topic)
 
     async def _mirror_again(self) -> None:
-        """A supervisor restarts the mirrors of one topic and of all. They may refuse."""
+        """Run the mirror again after the failover, as a process supervisor might: once for the
+        topic READ, and once for all topics. The commands may refuse to run, which is ignored."""
         for topics in ([READ], []):
             await self._attempt(partial(self._copy, topics=topics), may_be_killed=False)
 

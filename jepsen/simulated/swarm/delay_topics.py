@@ -22,7 +22,8 @@ from partitions.testing.network import US
 
 SIZE_LIMIT: Final = "max.message.bytes"
 _LOW_LIMIT: Final = "85"
-"""With this `max.message.bytes`, the target topic refuses most of a ledger's records."""
+"""With this `max.message.bytes`, a delay topic's target refuses most of the test's records as too
+large."""
 _RECOVERED_KEY: Final = b"after the recovery"
 
 
@@ -50,8 +51,9 @@ class DelayTopicKeeper:
         self._client.patience_us = 4 * US
 
     async def work(self) -> None:
-        """Cancel, refuse and retry records until the faults end, and then have all refused records
-        delivered."""
+        """Until the faults end, cancel waiting records at random, make the target topic refuse
+        deliveries for a while, and retry or drop the refused records. Then retry until no refused
+        record is left."""
         context, random = self._context, self._random
         while not context.healed:
             await context.pause(random.uniform(0, 0.8))
@@ -63,8 +65,8 @@ class DelayTopicKeeper:
         await self.settle()
 
     async def settle(self) -> None:
-        """Restore the target's size limit, and retry refused records until the delay topic keeps
-        none."""
+        """Restore the target topic's `max.message.bytes`, and retry the records that it has refused
+        until the delay topic has none left. Raise Violation if that takes too long."""
         due_us, obstacle = self._context.now_us() + 2 * SETTLE_US, ""
         while self._context.now_us() < due_us:
             try:
@@ -109,7 +111,8 @@ class DelayTopicKeeper:
 
 
 async def waiting_in(client: SimClient, delay_topic: str) -> dict[int, int]:
-    """Return the due times of all waiting records by offset. A page may have as few as one."""
+    """Return the due time of every record that waits in the delay topic, by offset. This pages
+    through the whole listing, since a response may hold as little as one record."""
     found: dict[int, int] = {}
     after = -1, -1
     while True:
@@ -123,10 +126,12 @@ async def waiting_in(client: SimClient, delay_topic: str) -> dict[int, int]:
 def check_recovered_delay_topics(
     cluster: SimCluster, broker: SimBroker, findings: Findings
 ) -> None:
-    """Check that a record sent to a delay topic after a forced recovery does not vanish.
+    """Check that a record sent to a delay topic after a forced recovery (`quorate cluster recover`)
+    is not silently dropped.
 
-    The risk is that the target remembers deliveries which the delay topic has lost. Delay topics
-    whose target was not recovered too are left out.
+    The recovery may cut off the end of the delay topic, while the target topic still remembers
+    those offsets as delivered. A new record at such an offset could then be mistaken for a
+    duplicate. Delay topics whose target was not recovered too are skipped.
     """
     manager, reactor = broker.broker.manager, cluster.reactor
     reactor.run_until(

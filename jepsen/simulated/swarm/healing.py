@@ -1,6 +1,8 @@
-"""With automatic balancing and no operator, the cluster regains its full redundancy.
+"""Tests that, with automatic balancing and no operator, a cluster regains its full replication
+factor after faults.
 
-Five brokers lose one for good, fill a disk and rot a replica, in any order, while a client writes.
+Of five brokers, one is lost permanently, one gets a full disk, and one gets a corrupted replica, in
+random order and while clients write.
 """
 
 from __future__ import annotations
@@ -121,9 +123,11 @@ class Healing:
             broker.crash()
 
     def _may_lose(self) -> bool:
-        """Return whether the broker can be lost now without costing a partition its majority.
+        """Return whether the broker that the test is going to crash permanently can be lost now,
+        without costing any partition its majority.
 
-        A move may have put it beside the corrupted replica.
+        It cannot if, for example, a reassignment has put it in the same partition as the replica
+        that the test has corrupted.
         """
         return not any(
             self._cluster.offline(TOPIC, number) or len(each.former or each.replicas) < REPLICAS
@@ -139,9 +143,10 @@ class Healing:
         broker.disk.capacity_bytes = broker.disk.root.used_bytes() + free
 
     def _may_rot(self) -> list[tuple[int, int]]:
-        """The nodes and partitions of the replicas that may be damaged.
+        """Return the (node, partition) pairs of the replicas that the test may corrupt.
 
-        The lost broker's partitions are left out, because a second fault would take their majority.
+        Partitions with a replica on the broker that the test crashes permanently are left out,
+        because a second failed replica would cost them their majority.
         """
         return [
             (replica.node, number)

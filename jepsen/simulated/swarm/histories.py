@@ -1,7 +1,8 @@
-"""Tests that a cluster which is restored from snapshots, or has a cloned broker, never mixes two
-histories of a log.
+"""Tests that replicas never silently diverge when a cluster is restored from disk snapshots, or
+when a broker's machine is cloned.
 
-Both tests have a cluster of their own, since they may end with brokers that rightly refuse to run.
+Each of the two tests has a simulated cluster of its own, because it may end with brokers that
+rightly refuse to run.
 """
 
 from __future__ import annotations
@@ -99,19 +100,23 @@ class RestoreDraw(NamedTuple):
     between: tuple[tuple[str, ...], ...] = ((), ("write",))
     """These EVENTS happen before the second snapshot, before the third, and so on."""
     starts: tuple[int, ...] = (1, 2, 3)
-    """The brokers start in this order, with writes after the first majority."""
+    """After the restore, the brokers with these node ids are started in this order. Clients begin
+    to write as soon as two of them run."""
     is_frozen: bool = True
     is_prepared: bool = True
-    """If True, the operator runs `quorate cluster recover --restored-as`, as the manual says.
-    Otherwise they only delete the files `old-copy` and `peer-rounds`, as release 0.4.0 advised."""
+    """If True, the operator prepares each restored disk with
+    `quorate cluster recover --restored-as`, as the manual says. If False, they follow the outdated
+    advice of release 0.4.0, and only delete `old-copy` and `peer-rounds`, the files that brokers
+    use to detect and refuse an outdated copy of a data directory."""
     voters: int = 3
     down: int = 0
     """This broker is stopped before the first snapshot; 0 for none."""
 
     @classmethod
     def draw(cls, random: Random) -> RestoreDraw:
-        """Draw a restore. In at least half of them the broker with the latest snapshot starts last,
-        which is the hard order."""
+        """Choose the parameters of a restore test at random. In at least half of the cases the
+        broker with the newest snapshot starts last. That is the hardest order, because the others
+        may accept writes before it joins."""
         brokers = random.choice((3, 3, 4, 5))
         order = tuple(random.sample(range(1, brokers + 1), brokers))
         return cls(
@@ -128,11 +133,13 @@ class RestoreDraw(NamedTuple):
 
 
 class RestoreScript(_Story):
-    """Tests a cluster whose brokers are all restored from snapshots of different moments.
+    """Tests restoring all brokers of a cluster from disk snapshots that were taken at different
+    moments.
 
-    After `quorate cluster recover --restored-as`, all of them must run in the end, with equal
-    replicas. Without it, those that exit must name that command, and the others must agree. Either
-    way, no write may be lost that was acknowledged before the first snapshot or after the restore.
+    If the operator runs `quorate cluster recover --restored-as` first, all brokers must run in the
+    end, with equal replicas. If not, brokers may exit with a message that names this command, and
+    those that keep running must have equal replicas. Either way, no write may be lost that was
+    acknowledged before the first snapshot or after the restore.
     """
 
     def __init__(
@@ -288,8 +295,9 @@ class RestoreScript(_Story):
                 raise Violation("lost", f"all brokers have lost the record {record_id}")
 
     def _check_pair(self, one: SimBroker, other: SimBroker) -> None:
-        """Check that two connected brokers have equal replicas, as they must if they share one
-        history."""
+        """Raise Violation if two brokers that are connected to each other have different data in a
+        partition that both hold. Brokers whose logs have diverged should have refused the
+        connection."""
         for group, mine in one.broker.manager.replicas.items():
             theirs = other.broker.manager.replicas.get(group)
             if theirs is None:
@@ -320,10 +328,11 @@ def _has(broker: SimBroker, record_id: RecordId, value: bytes) -> bool:
 
 
 class CloneScript(_Story):
-    """The machine of a stopped broker is cloned, and both start, while the others run or start too.
+    """Tests cloning the machine of a stopped broker, and starting both the original and the clone.
+    The other brokers are running, or start at the same time.
 
-    One of the two keeps its directory. No acknowledged write is lost, also if each of them reaches
-    only one of the peers for a while.
+    Exactly one of the two must remain in the cluster. No acknowledged write may be lost, even if
+    for a while each of the two can reach only one of the other brokers.
     """
 
     def __init__(self, seed: int, random: Random, settings: dict[str, str]) -> None:

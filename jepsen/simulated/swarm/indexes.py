@@ -31,7 +31,8 @@ class _Index(NamedTuple):
     path: str
     positions: range
     read: Callable[[], object]
-    """This reads the index as the periodic scrub does, so that the broker notices the damage."""
+    """Calling this reads and verifies the index, as the broker's periodic check for disk corruption
+    does, so that the broker notices the damage."""
 
 
 async def rot_indexes(

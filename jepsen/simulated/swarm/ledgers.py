@@ -1,7 +1,9 @@
-"""Writes and checks ledgers: topics with random features, each with one producer that remembers the
-outcome of every record.
+"""Writes and checks extra test topics with random features, such as compaction or transactions.
+Each has a single producer that remembers the outcome of every record; such a topic is called a
+ledger here.
 
-Some records break the topic's rules. None of those may be stored or acknowledged.
+Some records are invalid on purpose: too large, without a key, or against the schema. None of those
+may be stored or acknowledged.
 """
 
 from __future__ import annotations
@@ -62,10 +64,11 @@ class _Sent:
 
 
 class Ledger:
-    """A topic of one partition, with a producer that remembers each record's outcome so that the
-    topic can be checked exactly.
+    """A test topic with one partition, and a producer that remembers each record's outcome so that
+    the topic's content can be checked exactly.
 
-    With the feature `room`, records reach the topic through a delay topic.
+    If `features` includes `room`, the producer writes to a delay topic, which delivers the records
+    to this topic when they are due.
     """
 
     def __init__(
@@ -81,7 +84,8 @@ class Ledger:
         self._identity, self._sequence = ProducerIdentity(), 0
 
     async def create(self, client: SimClient) -> None:
-        """Create the topics, and register the schema."""
+        """Create this test topic with the settings of its features. If they call for it, also
+        register a schema for its values, and create the delay topic that feeds it."""
         configs = {"segment.bytes": str(self._random.choice((1024, 8000, 100_000)))}
         for name in self.features:
             configs |= FEATURES[name].configs
@@ -103,7 +107,8 @@ class Ledger:
     # --- writing
 
     async def write(self) -> None:
-        """Write until the heal, and until a write has succeeded after it."""
+        """Keep producing random records until the faults have ended and one more write has
+        succeeded. Raise Violation if none succeeds for a long time after the faults."""
         context, client, due_us = self._context, self._producer(), 0
         while True:
             if context.healed:
@@ -229,7 +234,9 @@ class Ledger:
         await self._check_times(client, found, findings)
 
     async def _check_start(self, client: SimClient, findings: Findings) -> int:
-        """Return the log start, which retention has to explain: nobody trims this topic."""
+        """Return the topic's log start offset, and add a finding if records were deleted that
+        `retention.ms` and `retention.bytes` should have kept. Nothing calls DeleteRecords on this
+        topic, so only retention may advance its start."""
         configs, start = FEATURES["retention"].configs, (await bounds(client, self.name))[0]
         kept_us = int(configs["retention.ms"]) * 1000
         if self._has_wrong_clocks:  # that of the deleting broker, and that of the stamping one
@@ -276,8 +283,9 @@ class Ledger:
     async def _check_delay_topic(
         self, client: SimClient, keeper: DelayTopicKeeper, findings: Findings
     ) -> Collection[int]:
-        """Wait for the deliveries. Returns the offsets in the delay topic that need not have
-        arrived."""
+        """Wait until the delay topic has delivered the records that are due. Return the offsets in
+        the delay topic whose records may be missing from the target: those that still wait, and
+        those that may have been cancelled or dropped."""
         delay_topic, due_us = self._entrance, self._context.now_us() + SETTLE_US
         while True:
             state = await delays.describe(client, delay_topic, 0)

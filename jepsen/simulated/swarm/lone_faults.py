@@ -1,7 +1,9 @@
-"""One fault on a cluster that is otherwise healthy, with checks *during* it.
+"""Injects one fault at a time into an otherwise healthy cluster, and checks availability while the
+fault lasts.
 
-In a storm, anything may be unavailable. Here a majority of the replicas is untouched, so it must
-take writes. And if health is `ok`, a client must be able to write and read.
+Under many overlapping faults, anything may be unavailable. With a single one, a majority of each
+partition's replicas is untouched, so writes must succeed. And whenever the cluster reports its
+health as `ok`, a client must be able to write and read.
 """
 
 from __future__ import annotations
@@ -31,7 +33,8 @@ FAILOVER_US: Final = 10 * US
 """A write must succeed within this time after a fault. It allows for an election, and for a client
 that times out at the wrong broker a few times."""
 HANG_US: Final = 15 * US
-"""A disk that hangs takes this much longer to be noticed."""
+"""When a broker's disk hangs, writes get this much time to succeed on top of FAILOVER_US, because a
+hang takes longer to detect than a crash."""
 RESERVE_BYTES: Final = 512 * 1024
 LARGE_BYTES: Final = 20_000
 FLOOD_WAL_SEGMENTS: Final = 40
@@ -44,16 +47,17 @@ FLOOD_SETTINGS: Final = {
     "raft.max.inflight.bytes": "65536",
     "raft.max.append.bytes": "32768",
 }
-"""A flood lowers the limits on data in flight to match the small WAL segments, because all of it
-may end up in one group commit."""
+"""These broker settings apply in runs with the fault `flood`, which checks that the write-ahead log
+(WAL) stays bounded under heavy load. They scale the limits on in-flight data down to the
+simulation's small WAL segments, because all that data may end up in a single WAL write."""
 RETURN_US: Final = 3 * US // 2
 """A broker needs this long to notice that a fault is over: it checks its disk, and dials its peers,
 once a second."""
 
 
 class _RotatingClient(SimClient):
-    """A client that tries the brokers in turn, because random choices could hit the faulty one
-    until time runs out."""
+    """A client that tries the brokers in round-robin order. The usual simulated client picks them
+    at random, and so could keep hitting the faulty broker until it times out."""
 
     _any_brokers = Client._any_brokers
 
@@ -130,7 +134,9 @@ class LoneFault:
         await self._pour(2 * PARTITIONS * UNSYNCED_BYTES)
 
     async def _loop_hang(self, victim: SimBroker) -> None:
-        """A small sync hangs on the event loop. The broker has to return by itself."""
+        """Make one of the fsyncs that the broker runs directly on its event loop hang, which blocks
+        the whole broker for longer than a failover takes. Afterwards the broker must recover
+        without a restart."""
         victim.loop_hang_us = FAILOVER_US + US
         self._cures.callback(setattr, victim, "loop_hang_us", 0)
 
@@ -138,8 +144,9 @@ class LoneFault:
         await rot_indexes(self._cluster, victim, self._random, self._findings)
 
     async def _disk_small(self, victim: SimBroker) -> None:
-        """Shrink a broker's disk and write more than fits. Nothing else fills the disk, so the
-        broker has to stop at its reserve."""
+        """Shrink a broker's disk, and produce more than fits on it. Only the broker writes to that
+        disk, so it must stop before it uses up the free space that it is configured to keep
+        (`log.dirs.free.bytes.min`)."""
         reserve = await self._shrink([victim], 100_000)
         await self._pour(reserve + 400_000)
 
@@ -148,8 +155,9 @@ class LoneFault:
         await self._shrink(self._cluster.running(), -100_000)
 
     async def _shrink(self, brokers: Iterable[SimBroker], free_bytes: int) -> int:
-        """Shrink the disks to `free_bytes` above their reserve, wait until the brokers have
-        noticed, and return the reserve."""
+        """Shrink the brokers' disks so that only `free_bytes` remain beyond the free space that a
+        broker insists on keeping. Wait until the brokers have noticed, and return the size of that
+        reserved space in bytes."""
         for broker in brokers:
             reserve = max(RESERVE_BYTES, 2 * broker.unchecked_settings["wal.part.bytes"])
             broker.disk.capacity_bytes = broker.disk.root.used_bytes() + reserve + free_bytes
@@ -196,8 +204,9 @@ class LoneFault:
             await task
 
     async def _drill(self, victim: SimBroker) -> None:
-        """Run snapshots of all volumes as a separate cluster, and check that one of its brokers is
-        refused when it reaches an original."""
+        """Simulate a disaster-recovery drill: start a separate cluster from snapshots of all
+        brokers' disks. Check that `victim`, a broker of the original cluster, refuses a connection
+        from a broker of that copy."""
         cluster = self._cluster
         drill = SimCluster(cluster.seed + 1, len(cluster.brokers), whole_trace=False)
         drill.world.bucket.objects = dict(cluster.world.bucket.objects)
@@ -212,7 +221,8 @@ class LoneFault:
 
 
 async def failed_writes(cluster: SimCluster, patience_us: int = FAILOVER_US) -> list[str]:
-    """Write a record to each partition of TOPIC, and read it. Returns what went wrong."""
+    """Write a record to each partition of TOPIC, and read it back. Return a message for each
+    partition where that failed within `patience_us`."""
     probes = [cluster.spawn(_probe(cluster, number, patience_us)) for number in range(PARTITIONS)]
     return [failure for probe in probes if (failure := await probe)]
 

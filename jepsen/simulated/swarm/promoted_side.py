@@ -1,6 +1,8 @@
-"""Clears out a mirror's source after a promotion, and checks that the promoted side is untouched.
+"""Checks that a mirror no longer changes its target cluster after a promotion, the failover that
+makes the target's topics writable. The test deletes users, settings and records on the old source
+cluster, and compares the target's state before and after.
 
-The checks ask the brokers, and use nothing of the mirror's own rules.
+The checks query the brokers directly, and do not rely on the mirror's own code.
 """
 
 from __future__ import annotations
@@ -32,8 +34,9 @@ State = dict[str, object]
 
 
 async def furnish(client: Client, topic: str, random: Random) -> None:
-    """Give a cluster a user with an ACL for a topic, a quota and a default, all with new values.
-    None of them hinders the other clients of the run."""
+    """Give a cluster some random state for a mirror to copy: a user with an ACL on `topic` and a
+    quota, a cluster-wide `log.retention.ms`, and the topic's `segment.ms`. The values are chosen so
+    that they do not hinder the test's other clients."""
     key = random.randbytes(32)
     await users.import_credentials(client, [users.Credential(OWNER, _SHA_256, 4096, key, key, key)])
     name, pattern = random.choice(
@@ -64,8 +67,9 @@ async def furnish(client: Client, topic: str, random: Random) -> None:
 
 
 async def clear_out(client: SimClient, topic: str, group: str) -> None:
-    """Delete the user, ACLs, quota and cluster default that `furnish` has made, the topic's
-    records, and the group's offset."""
+    """Delete from a mirror's source cluster the test user with its ACLs and quota, the cluster-wide
+    `log.retention.ms`, the records of `topic`, and the committed offset of `group`. After a
+    failover, the mirror must not copy these deletions."""
     acls = wire.delete_acls.DeleteAclsFilter(
         resource_type_filter=_ANY,
         resource_name_filter=None,
@@ -95,10 +99,11 @@ async def _set_quota(client: Client, rate: int | None) -> None:
 
 
 async def state_of(client: Client, topics: Collection[str], read: str, group: str) -> State:
-    """Return the users, quotas, settings, ACLs and offsets that clients of these topics depend on,
-    under readable names.
+    """Return a snapshot of what clients of these topics depend on: users, quotas, settings, ACLs
+    and offsets. Its keys are descriptions for use in messages.
 
-    `group` reads the topic `read`, whose records no retention removes.
+    The offsets are those committed by the consumer group `group`, and the start and end of the
+    topic named `read`, which retention never changes.
     """
     found: State = {f"user {each.user}": each for each in await users.export_credentials(client)}
     found |= {f"quota {q.name} of {q.entity}": q.value for q in await describing.quotas(client)}

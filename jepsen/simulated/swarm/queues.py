@@ -1,7 +1,9 @@
-"""Tests a share group with a retry backoff and dead letters, which are replayed during the faults
-by commands that get killed.
+"""Tests a share group with a retry backoff and a dead-letter topic. During the faults, commands
+replay the dead letters into the original topic, and most of them are killed midway.
 
-A job's first record succeeds, fails once, fails always or is rejected. Replayed records succeed.
+Each record is a job with a fixed behaviour: the consumer accepts it, releases it once and then
+accepts it, always releases it, or rejects it. A job that was replayed from the dead-letter topic is
+always accepted.
 """
 
 from __future__ import annotations
@@ -60,11 +62,13 @@ class DrawnQueue:
         """The worker has done these jobs, whether or not its acknowledgement arrived."""
         self._ended: set[int] = set()
         self._released_us: dict[int, int] = {}
-        """`_ended` has the offsets that were accepted or rejected, and `_released_us` the time at
-        which each was released. Only successful acknowledgements count."""
+        """This maps the offset of each released record to the time of its release, to check the
+        retry backoff. Only releases that the broker has confirmed count."""
 
     async def create(self) -> None:
-        """Create the queue with its jobs, and perhaps a dead letter that has to stay."""
+        """Create the topic of jobs and the dead-letter topic, configure the share group, and
+        produce the jobs. Sometimes also put an unrelated record into the dead-letter topic, which a
+        replay must leave there."""
         client = self._cluster.client()
         own = {"errors.deadletterqueue.group.enable": "true", "retention.ms": "-1"}
         await client.create_topic(
@@ -143,7 +147,8 @@ class DrawnQueue:
             self._ended.add(offset)
 
     async def replay(self) -> None:
-        """Start replays until the heal, and kill most of them."""
+        """Keep running the command that replays dead letters until the faults end, and kill most of
+        its runs midway."""
         while not self._context.healed:
             await self._context.pause(self._random.uniform(0.2, 1.5))
             await self._replay(killed_at=self._random.randrange(25, 50))

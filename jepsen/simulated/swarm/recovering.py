@@ -1,9 +1,12 @@
-"""Tests `quorate cluster recover` on a broker's volume, as if the other brokers were lost.
+"""Tests `quorate cluster recover`, which forces one broker's replicas back into service when the
+other brokers are lost.
 
-The command works on a snapshot, so the run goes on. Some partitions get flipped bits. The command
-is killed at any disk call, and repeated. Then the broker must serve all that the first preview
-showed. Sometimes a second broker has survived: it follows the recovery's report, is interrupted in
-the same way, and must then join.
+The test works on a snapshot of the broker's volume, so the simulated cluster itself goes on. It
+flips bits in some partitions, kills the command at random disk calls, and repeats it. Then the
+broker must serve all records that the command's first preview promised to keep.
+
+Sometimes a second broker has survived too. The command is then run on it with the report of the
+first recovery, and interrupted in the same way. That broker must then join the recovered cluster.
 """
 
 from __future__ import annotations
@@ -71,7 +74,8 @@ async def rehearse(context: SimulatedContext, random: Random, findings: Findings
 
 
 def _compacted(broker: SimBroker) -> dict[int, list[str]]:
-    """The paths of the compacted files and their indexes, by group."""
+    """Return the paths of the files that log compaction has written on this broker, and of their
+    indexes, keyed by the partition's Raft group id."""
     paths = {
         group: [path for file in each.log.compacted.files if file.size for path in file.all_paths()]
         for group, each in broker.broker.manager.replicas.items()
@@ -155,8 +159,9 @@ def _check(alone: SimCluster, broker: SimBroker, plan: recover.Forced, findings:
     manager, reactor = broker.broker.manager, alone.reactor
 
     def unserved() -> list[str]:
-        """List the recovered partitions that are offline or not fully served. One that was deleted,
-        or had moved away, may be absent."""
+        """Describe each recovered partition that is offline, or that the broker does not lead up to
+        the offset which the recovery promised. A partition of which the broker has no replica is no
+        error: it may have been deleted or reassigned."""
         return [
             f"{copy.name} up to offset {copy.last.offset} {manager.offline.get(copy.group, '')}"
             for copy in plan.copies

@@ -1,6 +1,8 @@
-"""A producer retries a batch at the very replica that has truncated it.
+"""Tests an idempotent producer that retries a batch at a former leader which has truncated that
+batch from its log, and now leads again. The batch must be written exactly once.
 
-A storm seldom gets there: clients retry at the next leader, long before the former one leads again.
+Random faults seldom lead to this, because clients retry at the next leader long before the former
+one is elected again.
 """
 
 from __future__ import annotations

@@ -1,4 +1,5 @@
-"""A run of the scenario `swarm`: the usual one, with all that its seed has drawn beside it."""
+"""Runs one swarm test: an ordinary simulated run, plus the extra workloads, topics, background
+activities and checks that its seed has chosen at random."""
 
 from __future__ import annotations
 
@@ -40,10 +41,11 @@ SIDE_POOL: Final = ClientPool(3, 20.0)
 
 
 class SwarmRun(SimulatedRun):
-    """A simulated run with the extra workloads, topics, activities and checks that its seed has
-    drawn.
+    """One swarm test: a simulated run with extra workloads, topics, background activities and
+    checks, which its seed chooses at random.
 
-    It has a storm of overlapping faults, then single faults on the healed cluster, and then rest.
+    It has three phases: overlapping random faults, single faults on the healed cluster, and an idle
+    period in which the brokers' use of resources must stop growing.
     """
 
     def __init__(self, plan: SimulationPlan, draw: Draw) -> None:

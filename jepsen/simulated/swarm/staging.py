@@ -1,8 +1,9 @@
-"""A staging cluster is started from snapshots of all volumes, beside the original that runs.
+"""Tests that a staging cluster, started from snapshots of all brokers' disks, cannot damage the
+tiered data of the original cluster. The original keeps running, and both use the same object store.
 
-Somebody there writes to the tiered topics, shortens their retention, trims and deletes them, and
-discards what stops their uploads. The clone must change no object, and the original must keep all
-its records and go on uploading.
+On the staging cluster, the test writes to the tiered topics, shortens their retention, deletes
+records and topics, and forces stopped uploads to resume. The staging cluster must not change any
+object. The original must keep all its records and go on uploading.
 """
 
 from __future__ import annotations
@@ -29,22 +30,26 @@ from partitions.testing.tiering import check_objects
 
 TOPIC: Final = "production"
 RECORDS: Final = 4
-"""This many records are written before the snapshots, and as many again while the clone runs."""
+"""The test writes this many records to the original cluster before it snapshots the disks, and as
+many again while the staging cluster runs on those snapshots."""
 AGES_US: Final = (0, 0, US)
-"""The snapshots have one of these ages when the clone starts. A fresh one knows the original's
-ownership token in the object store."""
+"""The disk snapshots have one of these ages when the staging cluster starts from them. Age 0 is the
+hard case: such a snapshot still has the current token by which the original cluster proves that it
+owns the data in the object store."""
 PAUSE_US_MAX: Final = US // 2
 LAST_US: Final = 2 * US
-"""The clone keeps running for this long at the end, which is longer than a broker waits after its
-start."""
+"""The staging cluster keeps running for this long at the end of the test. That is longer than a
+newly started broker waits before it writes to the object store, so a wrongful write would be
+seen."""
 
 
 async def run_beside(cluster: SimCluster, random: Random, findings: Findings) -> None:
-    """Run a clone of the cluster beside it, and raise Violation if the clone changes the object
-    store or the original loses records.
+    """Start a second cluster from snapshots of this cluster's disks, and run both on the same
+    object store. Raise Violation if the second cluster changes any object, or if the original loses
+    records.
 
-    The cluster must be healed: a clone beside an original that is down cannot be told from a
-    restart.
+    Call this only after all faults are healed. While the original is down, its copy cannot tell
+    that it is not simply the original after a restart.
     """
     client, values = cluster.client(), list[bytes]()
     await client.create_topic(TOPIC, 1, 3, tiering.CONFIGS)

@@ -1,6 +1,8 @@
-"""Whenever `can-stop` says yes and that broker stops, writes go on.
+"""Tests `can-stop`, the check whether a broker can be stopped safely: if it approves a broker,
+writes must still succeed after that broker has stopped.
 
-Up to two of three brokers have a fault. Nothing is written meanwhile, so no lag gives it away.
+Up to two of the three brokers have a fault, such as a full disk. Nothing is written while the
+faults begin, so `can-stop` cannot rely on replica lag to detect them.
 """
 
 from __future__ import annotations
@@ -38,7 +40,8 @@ class StopScript:
         self._faults = dict(zip(victims, names, strict=True))
 
     def run(self, findings: Findings) -> None:
-        """Adds `unsafe-stop` to the findings if a write fails after a permitted stop."""
+        """Inject the faults, and stop the first broker that `can-stop` approves, if any. Add the
+        anomaly `unsafe-stop` to the findings if a write then fails."""
         for node, name in self._faults.items():
             if name == "drained":
                 self._cluster.brokers[node].settings["broker.drain.enable"] = "true"

@@ -1,6 +1,8 @@
-"""Automatic repair never turns a cluster that takes writes into one that does not.
+"""Tests that automatic re-replication after the loss of a broker does not fill the remaining disks,
+and so make a working cluster refuse writes.
 
-Four brokers lose one for good, and the disks of the others are too small for all its replicas.
+One of four brokers is lost permanently, and the disks of the others are too small to take all its
+replicas.
 """
 
 from __future__ import annotations
@@ -46,7 +48,9 @@ class TightRepair:
         self._lost = random.choice(sorted(self._cluster.brokers))
 
     def run(self, findings: Findings) -> None:
-        """Adds `harmful-repair` to the findings if a disk fills, or a write fails afterwards."""
+        """Crash one broker permanently, and let the cluster re-replicate. Add the anomaly
+        `harmful-repair` to the findings if that fills a disk over 90%, or if a write fails
+        afterwards."""
         self._cluster.start()
         self._cluster.run(self._story(findings), limit_us=3 * REPAIR_US)
 
@@ -76,8 +80,9 @@ class TightRepair:
             )
 
     def _is_over(self) -> bool:
-        """Return whether no reassignment is running, and the controller reports being stuck exactly
-        if replicas remain on the lost broker."""
+        """Return whether the automatic repair has come to an end. No reassignment may be running,
+        and either all replicas have left the lost broker and the controller reports no problem, or
+        some remain and it reports that it is stuck."""
         topic = newest_image(self._cluster).topic(TOPIC)
         assert topic is not None
         is_left = any(r.node == self._lost for each in topic.partitions for r in each.replicas)

@@ -1,4 +1,5 @@
-"""Checks that look into the brokers: redundancy during moves, bounds, and growth at rest."""
+"""Checks two invariants by inspecting the simulated brokers' internal state: reassignments never
+leave a partition with too few Raft voters, and an idle cluster's use of resources stops growing."""
 
 from __future__ import annotations
 
@@ -16,13 +17,15 @@ from partitions.tiering.ownership import Ownership
 LOOK_US: Final = 50_000
 REST_US: Final = 3 * US // 2
 RESTS_MAX: Final = 60
-"""Sizes get this many intervals to stop growing. With tiny thresholds, the periodic tasks take long
-to work off what the clients have left."""
+"""An idle cluster gets this many intervals of REST_US for its disk usage, open files and other
+resources to stop growing. The number is high because, with the simulation's tiny internal limits,
+periodic tasks take long to work off their backlog."""
 
 
 class RedundancyWatch:
-    """Checks periodically that no partition has fewer voters than the fewest replicas that it was
-    ever assigned."""
+    """Checks periodically that reassignments do not lower a partition's redundancy: its Raft group
+    must never have fewer voters than the smallest replica set that was ever assigned to the
+    partition."""
 
     def __init__(self, cluster: SimCluster) -> None:
         """Begin watching. Create the watch before any broker starts, so that it sees every
@@ -78,11 +81,12 @@ def _sizes(cluster: SimCluster) -> dict[str, int]:
 
 
 async def check_rest(cluster: SimCluster) -> None:
-    """Check that disk usage, open files, entries, terms, timers and objects stop growing when there
-    are no clients.
+    """Raise Violation unless an idle cluster stops growing: its disk usage, open files, Raft log
+    entries and terms, timers, and objects in the object store.
 
-    Each must stand still for longer than the intervals of the periodic tasks. The ownership token
-    in the object store is meant to be renewed for ever, so its renewal is paused meanwhile.
+    Each must go without growth for longer than the intervals of the brokers' periodic tasks. One
+    task is paused meanwhile, because it is meant to write for ever: the renewal of the token by
+    which the cluster proves that it owns its data in the object store.
     """
     with patch.object(Ownership, "_renew", _do_nothing):
         await _require_rest(cluster)
