@@ -1,19 +1,22 @@
-"""Creates and opens a log's directory: finds the valid files, and the valid end of each.
+"""Creates a log's directory, or opens it after a restart: finds the valid files, and the valid end
+of each.
 
-Only `log.snapshot`, if it exists, and the segments and sidecars up to the checkpoint, less later
-truncations (`trusted_index`), are known to be durable. The rest may be partly written. That decides
-whether a bad byte is corruption or a torn write:
+Each segment has a `.log` file of batches, and a *sidecar*: its `.raft` file, with Raft metadata and
+the index. These files are known to be durable only up to the log's last checkpoint, or up to an
+earlier entry if the log was truncated since (`trusted_index`). The *manifest* (`log.snapshot`) is
+durable if it exists. The rest may be partly written. That decides whether a bad byte is corruption
+or a torn write:
 
 | What is found                                        | Meaning       | Result            |
 |------------------------------------------------------|---------------|-------------------|
-| a sidecar is invalid before the checkpoint's byte    | corruption    | CorruptLog        |
+| a sidecar is invalid before its checkpointed size    | corruption    | CorruptLog        |
 | an earlier segment does not reach the next one       | corruption    | CorruptLog        |
 | any data after the checkpoint                        | not durable   | truncated         |
-| files below the manifest, or not listed in it        | left by crash | deleted           |
-| a manifest of another log than the checkpoint's      | snapshot      | checkpoint unused |
+| files that the manifest has made obsolete            | left by crash | deleted           |
+| a manifest of a snapshot newer than the checkpoint   | log replaced  | checkpoint unused |
 
-The caller replays the truncated entries from the write-ahead log. What the catalog describes is not
-read now; it is verified when it is read.
+The caller replays the truncated entries from the write-ahead log. Those parts of sidecars that
+`log.catalog` summarizes are not read now; they are verified when they are first read.
 """
 
 from __future__ import annotations
@@ -50,7 +53,8 @@ from raftlog.storage import Checkpoint
 from raftlog.types import LogPosition, SnapshotMeta
 
 START_BYTES = 4096, 64 * 1024
-"""A sidecar's START record is usually within 4 KiB of its beginning, and always within 64 KiB."""
+"""The first record of a segment's `.raft` file is looked for with a read of 4 KiB, which usually
+suffices, and then of 64 KiB, which always does."""
 _UNFINISHED = (f"{MANIFEST_NAME}.", f"{RECENT_NAME}.", f"{CATALOG_NAME}.")
 
 
@@ -71,15 +75,21 @@ class Loaded:
     superseded: bool = False
     compacted: list[CompactedFile] = field(default_factory=list)
     catalog: Catalog | None = None
-    """This is None for a new log, which no row of a catalog file can describe."""
+    """This is the log's loaded `log.catalog`, the summary of its segments' metadata. It is None for
+    a log that was just created, which has no summaries yet."""
     tier: Tier = NO_TIER
     since_table: Sequence[Segment] = ()
-    """These are the sealed segments from the last one that has a `.producers` file on."""
+    """These are the sealed segments whose batches no `.producers` file covers: the last one that
+    has such a file (with the state at its start), and all later ones."""
 
     def restored_from(self, offset: int | None) -> Loaded:
-        """Make a log that is restored from tiered storage start at `offset`, below the position at
-        which it was created. Once the log has a manifest, that has the start, and nothing changes
-        here."""
+        """Set the log start to `offset` for a log that is being restored from tiered storage, and
+        return self.
+
+        Such a log was created at the end of the restored records, so `offset` is below its first
+        segment. Nothing changes if `offset` is None, or once the log has a `log.snapshot`, which
+        then has the start.
+        """
         end = self.meta.position.offset
         if offset is not None and offset < end and self.tier is NO_TIER:
             if not self.meta.position.index:
@@ -247,7 +257,8 @@ def _missing(segment: str, reached: int, wanted: int) -> CorruptLog:
 
 
 def _update(catalog: Catalog, rows: Mapping[int, CatalogRow], segments: Sequence[Segment]) -> None:
-    """Tell the catalog which of its rows are false now, and which are missing."""
+    """Bring `log.catalog` in line with the segments that were loaded: invalidate its summaries that
+    no longer hold, and queue new ones for the sealed segments that lack them."""
     for segment in segments[:-1]:
         if segment.described < segment.side_size:
             catalog.describe_later(segment)
@@ -304,7 +315,8 @@ def _read_starts(
 
 
 def _read_start(files: FileCache, path: str, base: int) -> Start | None:
-    """Return the sidecar's START record, or None if it has none because it was never synced."""
+    """Return the first record (START) of a segment's `.raft` file, or None if there is no valid
+    one, as when the file was never synced."""
     for size in START_BYTES:
         data = files.read(path, size, 0)
         if not data.startswith(sidecar.MAGIC):
@@ -327,7 +339,9 @@ def _first_birth(files: FileCache, path: str, names: Collection[str]) -> tuple[i
 
 
 def _meta_of(starts: Sequence[Start], path: str) -> SnapshotMeta:
-    """Derive the initial snapshot of a log that was never trimmed from its first segment."""
+    """Return the position and Raft configuration at which a log without a `log.snapshot` was
+    created, from the START record of its first segment. Raises CorruptLog if that segment is
+    missing."""
     if not starts:
         raise CorruptLog(f"{path}: the first segment's sidecar is missing or unreadable")
     first = starts[0]
@@ -366,7 +380,8 @@ class _Loader:
     target: int | None
 
     def load(self, starts: Sequence[Start]) -> tuple[list[Segment], Terms, bool]:
-        """Return the segments, their terms, and whether the last sidecar has records beyond the
+        """Load the consecutive segments that `starts` describe. Return them, the entries at which
+        Raft terms begin, and whether the last `.raft` file has records about entries beyond the
         log's end."""
         segments: list[Segment] = []
         terms: Terms = {}
@@ -409,8 +424,9 @@ class _Loader:
         return claims
 
     def _why_unsealed(self, segment: Segment) -> str:
-        """Explain why a segment does not end where the next sidecar begins. A sidecar between the
-        two may be lost."""
+        """Return the error message for a segment that is not marked as complete, although a later
+        one follows. Either its own files are damaged, or the `.raft` file of a segment between the
+        two is missing."""
         own = _name(segment.log_path)
         later = min(
             (name for name in self.names if name.endswith(".log") and name > own), default=""
@@ -429,8 +445,8 @@ def _continues(before: Segment, start: Start) -> bool:
 
 
 def _trim_files(active: Segment, claims: bool, has_batches: bool) -> None:
-    """Truncate the active segment's files to the log's end. If the sidecar keeps records about
-    later entries (`claims`), append a TRUNCATE record that cancels them."""
+    """Truncate the active segment's files to the log's end. `claims` says that its `.raft` file
+    still has records about later entries; a TRUNCATE record is then appended to cancel them."""
     if has_batches and active.file.size() > active.size:
         active.file.truncate(active.size)
     side = active.sidecar
@@ -452,9 +468,11 @@ def _remove_others(
     tabled: Sequence[Segment],
     compacted: Sequence[CompactedFile],
 ) -> None:
-    """Delete what a crash has left: files of segments that are not in the log, tables of producers
-    but those of `tabled`, compacted files that the manifest does not list, and unfinished
-    replacements of files."""
+    """Delete the files that a crash has left in the log's directory.
+
+    Those are the files of segments that are not in `segments`, the `.producers` files of segments
+    that are not in `tabled`, compacted files that are not in `compacted`, and temporary files.
+    """
     bases = {segment.base for segment in segments}
     keep = {".log": bases, ".raft": bases, ".producers": {segment.base for segment in tabled}}
     listed = {path for each in compacted for path in each.all_paths()}
@@ -498,7 +516,8 @@ def _states_at_end(
 def _with_tables(
     segments: Sequence[Segment], names: Container[str], manifest: SnapshotManifest | None
 ) -> list[Segment]:
-    """Return the segments that have a table of producers.
+    """Return the segments that have a usable `.producers` file, with the producers' state at their
+    start.
 
     The segment that follows an installed snapshot never gets one. A file of that name is left from
     the replaced log, which may have had other batches below that offset.
@@ -514,8 +533,9 @@ def _with_tables(
 def _nearest(
     files: FileCache, tabled: Sequence[Segment], recent: StatesSnapshot | None
 ) -> StatesSnapshot | None:
-    """Return the newest of the table `recent` and the tables saved with the segments `tabled`. An
-    unreadable file is skipped, because an earlier table and the batches have the same data."""
+    """Return the newest saved state of the producers: either `recent` (from `log.producers`), or
+    the `.producers` file of one of the segments `tabled`. An unreadable file is skipped, because an
+    earlier one and the batches since have the same data."""
     for segment in reversed(tabled):
         if recent is not None and recent.offset >= segment.base:
             break
@@ -539,8 +559,9 @@ def _recent_table(
     runs: TermRuns,
     start: LogPosition,
 ) -> tuple[str, StatesSnapshot | None]:
-    """Return the name and table of `log.producers`, or else of `log.producers.old`, if that file is
-    valid for this log. Otherwise return ("", None)."""
+    """Return the producers' state that was saved in `log.producers`, or else in
+    `log.producers.old`, together with that file's name. Return ("", None) if neither is valid for
+    this log."""
     for name in (RECENT_NAME, FORMER_NAME):
         if name in names:
             table = _read_recent(files, f"{path}/{name}", segments, runs, start)

@@ -24,9 +24,12 @@ _NAME = "snapshot received"
 
 
 class SnapshotReceiver:
-    """Collects the manifest, writes the files, then replaces the log. Invalid data raises
-    PeerFault. The producers, which may be many, are only validated by the install job: it raises
-    CorruptLog for invalid ones, and leaves the old log in place."""
+    """Receives a leader's snapshot of a partition, and then replaces the local log with it. The
+    snapshot is a manifest (the contents of `log.snapshot`), followed by any compacted files.
+
+    Invalid data raises PeerFault. The producers, which may be many, are only validated by the
+    install job: it raises CorruptLog for invalid ones, and leaves the old log in place.
+    """
 
     def __init__(
         self,
@@ -42,8 +45,8 @@ class SnapshotReceiver:
         self._generation = part.new_generation()
         self._received = 0
         self._data = bytearray()
-        """This buffers the incomplete manifest, and later each incomplete page of remote
-        segments."""
+        """This buffers the part of the snapshot that has not arrived completely yet: first the
+        manifest, and then each page of its list of remote segments."""
         self._lengths: tuple[int, ...] = ()
         self._pages: list[RemoteIndexPage] = []
         self._manifest: SnapshotManifest | None = None

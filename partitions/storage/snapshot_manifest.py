@@ -51,8 +51,9 @@ from raftlog.untrusted_cbor import InvalidCbor, decode_stored
 MANIFEST_NAME = "log.snapshot"
 RECENT_NAME = "log.producers"
 FORMER_NAME = f"{RECENT_NAME}.old"
-"""This file keeps the previous `log.producers`, because a restart cannot use the newer one until
-its checkpoint is durable. Releases that do not know it remove it, as an unfinished file."""
+"""This file keeps the previous `log.producers`. A restart truncates the log to its last durable
+checkpoint, so the newer file may be ahead of the log, and unusable. Earlier releases delete this
+file as a temporary one."""
 MANIFEST_BYTES_MAX = 64 * 1024 * 1024
 _MANIFEST_MAGIC = b"QSnap\x00\x00"
 _PRODUCERS_MAGIC = b"QProd\x00\x00"
@@ -122,15 +123,16 @@ _MANIFEST_WITHOUT_STATES = {
     version: _manifest(ANYTHING, _TIER if version == _TIERED else _NOTHING) for version in _MANIFEST
 }
 _RECENT = {version: _recent(states) for version, states in _SAVED.items()}
-"""These dictionaries map a format version to its schema."""
+"""`_SAVED`, `_MANIFEST` and `_RECENT` map a format version to the CBOR schema of a segment's
+`.producers` file, of `log.snapshot` and of `log.producers`."""
 
 
 class SnapshotManifest(NamedTuple):
     """The contents of `log.snapshot`, which describes a log before its first segment."""
 
     birth: tuple[int, int]
-    """The index and term at which the log was created, or installed from a snapshot, identify
-    it."""
+    """This identifies the log: it is the Raft (index, term) at which the log was created, or
+    installed from a snapshot."""
     meta: SnapshotMeta
     log_start: int
     epochs: tuple[tuple[int, int], ...]
@@ -142,13 +144,14 @@ class SnapshotManifest(NamedTuple):
 
 
 def encode_manifest(manifest: SnapshotManifest) -> bytes:
-    """Encode a manifest, with its frame."""
+    """Encode a manifest as the complete contents of a `log.snapshot` file."""
     return b"".join(manifest_parts(manifest))
 
 
 def manifest_parts(manifest: SnapshotManifest, producers: bytes = b"") -> list[bytes]:
-    """Encode a manifest in parts, so that its pages of remote segments need no copy: first the
-    frame, then each page. `producers` is the result of `encode_producers`, if the caller has it."""
+    """Encode a manifest (`log.snapshot`) as parts that are to be concatenated: its header and CBOR
+    body, and then each page of its list of remote segments, which is not copied. `producers` is the
+    result of `encode_producers`, if the caller already has it."""
     position, tier = manifest.meta.position, manifest.tier
     is_tiered = bool(tier.index or tier.restored_end)
     version, states = _pack(manifest.states, producers, in_full=is_tiered)
@@ -229,7 +232,8 @@ def check_manifest(data: bytes, name: str) -> None:
 
 
 def manifest_bytes(data: Buffer) -> int | None:
-    """Return the size of the manifest frame that `data` begins, or None if `data` is too short."""
+    """Return the size of a manifest's header and CBOR body, from its first bytes `data`; None if
+    the header is incomplete."""
     start = len(_MANIFEST_MAGIC) + 1
     if len(data) < start + _HEAD.size:
         return None
@@ -283,7 +287,7 @@ def _encode_producer(producer: int, state: ProducerState) -> bytes:
 
 @dataclass(frozen=True, slots=True)
 class _Encoded:
-    """A part of a body that is CBOR already."""
+    """Wraps bytes that are already CBOR, so that the encoder inserts them unchanged."""
 
     data: bytes
 
@@ -339,8 +343,9 @@ def _unpack(
     transactions: tuple[tuple[int, int], ...] | None = None,
     samples: tuple[tuple[int, int], ...] = (),
 ) -> StatesSnapshot:
-    """Build the states from their decoded fields. Version 1 has no `transactions`, and an unused
-    number in place of the coordinators' epochs."""
+    """Build a StatesSnapshot from the decoded fields of a file with the producers' state. Format
+    version 1 has no `transactions`, and its producers have an unused number in place of the
+    coordinator's epoch."""
     first_offsets = dict(transactions or ())
     producers = {
         producer: ProducerState(

@@ -2,17 +2,18 @@
 
 Jobs run on a storage thread, one at a time per log; everything else runs on the event loop. A job
 syncs the files that were dirty when it was created. It does not change the log's state in memory,
-except for releasing pins. An error in it is final: it ends the process, or for CorruptLog (the
-log's directory is missing after its files were synced, or a batch that the manifest depends on is
-damaged) only takes its group offline.
+except that it lets those files be closed. An error in a job ends the process, unless it is
+CorruptLog, which only takes the partition offline. That is raised if the log's directory is missing
+after its files were synced, or if a batch that is needed for `log.snapshot` is damaged.
 
 A job takes these steps in this order, so that a crash may come between any two:
 
-1. Sync the dirty segments and sidecars.
-2. Write the tables of producers, which describe those segments.
+1. Sync the segments' dirty `.log` and `.raft` files.
+2. Write the files with the producers' state, which describe those segments.
 3. Sync the directory, and its parent, so that new names are durable.
-4. Update the catalog, whose rows must only describe durable bytes.
-5. Replace the manifest atomically. From then on, a restart ignores the trimmed segments.
+4. Update `log.catalog`, the summary of the `.raft` files, which must only describe durable bytes.
+5. Replace the manifest (`log.snapshot`) atomically. From then on, a restart ignores the segments
+   that the log has dropped.
 6. Allow the files that the manifest no longer needs to be deleted.
 """
 
@@ -42,18 +43,21 @@ from raftlog.seams import File
 from raftlog.types import Buffer
 
 PINNED_MAX = 2048
-"""Once all logs together have this many unsynced files, DIRTY_MIN limits each log."""
+"""Once all logs of a broker together have this many unsynced files, a log that has DIRTY_MIN or
+more of them begins no new segment until it has been synced."""
 DIRTY_MIN = 6
-"""When PINNED_MAX is reached, a log with this many unsynced files delays its next segment."""
+"""A log with fewer unsynced files than this may always begin a new segment. One with more has to
+wait for a sync if the whole broker has PINNED_MAX unsynced files."""
 RECENT_BYTES = 64 * 1024
-"""Opening a log writes at most this many bytes, at the end of a file."""
+"""Opening a log may write to the end of a file, but at most this many bytes. If the file cannot
+stay open until it is synced, the sync verifies that many."""
 _DETAIL = Struct("<BQIQQQ")
 _VERSION = 1
 
 
 class Detail(NamedTuple):
-    """The part of a checkpoint that only a partition's log understands: the log's identity, and the
-    active segment's base offset, size and sidecar size."""
+    """The part of a checkpoint that is opaque to the write-ahead log: the partition log's identity,
+    and its active segment's base offset, size, and size of the `.raft` file."""
 
     birth: tuple[int, int]
     base: int
@@ -84,8 +88,8 @@ class _Work(NamedTuple):
     names: bool
     created: int
     parent: int
-    """This is the log's number from `FileCache.note_directory`; 0 if the name of the log's
-    directory is already durable."""
+    """If this is not 0, the job must also sync the parent directory, to make the name of the log's
+    directory durable. It is the number to pass to `FileCache.sync_parent`."""
     producers: Callable[[], bytes] | None
     segment_tables: Sequence[StatesSnapshot]
     manifest: Callable[[], bytes] | None
@@ -154,18 +158,21 @@ class SyncState:
         self._parent_dirty = files.note_directory()
         self._closed = False
         self._installs = self._installed = 0
-        """These count the snapshots that have replaced the log in memory, and on the disk. A job
-        compares them with the count at its creation, so that it writes no metadata of a replaced
-        log."""
+        """`_installs` counts the received snapshots that have replaced the log in memory, and
+        `_installed` those that have on disk. A sync job compares them with the count at its
+        creation, so that it writes no metadata of a log that has been replaced."""
         self._manifests = self._manifests_done = 0
-        """These count the jobs with a manifest that were made, and that have run."""
+        """`_manifests` counts the sync jobs that were created to write `log.snapshot`, and
+        `_manifests_done` those of them that have finished."""
         self._has_failed_manifest = False
-        """This is true once a job could not make its manifest, because a batch is damaged. Later
-        jobs then leave the catalog alone: its new rows lack entries that only that manifest had."""
+        """This is true once a sync job could not write `log.snapshot`, because a batch is damaged.
+        Later jobs then do not update `log.catalog`: the update would drop entries about tiered
+        storage whose effect was never saved."""
         self._catalog: Callable[[], None] | None = None
         self.created, self.durably_created = 1, 0
-        """These count the files that were created, and those whose names are durable. All files
-        that the log was opened with count as one."""
+        """`created` counts the files that this log has created, and `durably_created` how many of
+        them a sync of the directory has covered. All files that the log was opened with count as
+        one."""
 
     def write(self, path: str, buffers: Sequence[Buffer], position: int) -> None:
         """Write to a file and mark it as dirty."""
@@ -176,8 +183,8 @@ class SyncState:
         file.pwrite(buffers, position)
 
     def write_direct(self, path: str, buffers: Sequence[Buffer], position: int) -> None:
-        """Append to a segment whose sync follows at once (see `pin`). The write may be left to that
-        sync, which bypasses the page cache; see `write_queue`."""
+        """Append to a segment that the caller syncs right afterwards, through `pin`. The write may
+        be queued for that sync, which does it with direct I/O; see `write_queue`."""
         file = self._dirty.get(path) or self.touch(path, 0)
         if not position or not isinstance(file, PartitionFile):
             self.write(path, buffers, position)
@@ -210,8 +217,9 @@ class SyncState:
         return file
 
     def pin(self, path: str) -> PinnedSegment | None:
-        """Keep a file that was just written open, so that it can be synced before the next job.
-        Return None if it is not dirty, or could not stay open."""
+        """Return a handle that keeps a segment's file open after a write, so that the write-ahead
+        log can sync it without waiting for the log's next sync job. Return None if the file has no
+        unsynced writes, or if too many files are open."""
         file = self._dirty.get(path)
         if file is None or isinstance(file, ClosedWrites):
             return None
@@ -244,7 +252,7 @@ class SyncState:
         self._names_dirty = True
 
     def remove(self, segment: Segment) -> None:
-        """Delete a segment's files now. The next job makes the deletion durable."""
+        """Delete a segment's files now. The log's next sync job makes the deletion durable."""
         self.forget(segment)
         self._names_dirty = True
         for path in segment.all_paths():
@@ -265,13 +273,14 @@ class SyncState:
             self.files.forget(path)
 
     def also(self, catalog: Callable[[], None] | None) -> None:
-        """Give the next job a function that writes the catalog. The job calls it after it has
-        synced the files, and before it writes the manifest."""
+        """Give the next sync job a function that updates `log.catalog`. The job calls it after it
+        has synced the segments' files, and before it writes `log.snapshot`."""
         self._catalog = catalog
 
     @property
     def owes_manifest(self) -> bool:
-        """Whether a job that writes a manifest has been made, and has not finished yet."""
+        """Whether a sync job that writes `log.snapshot` has been created, and has not finished
+        yet."""
         return self._manifests_done < self._manifests
 
     def job(
@@ -281,12 +290,12 @@ class SyncState:
         producers: Callable[[], bytes] | None = None,
         segment_tables: Sequence[StatesSnapshot] = (),
     ) -> Job:
-        """Return a job that makes all writes so far durable. With a `manifest`, the job then writes
-        that, and has the files `garbage` deleted.
+        """Return a job for the storage thread that makes all writes so far durable.
 
-        `manifest` and `producers` return the contents of `log.snapshot` and `log.producers`, and
-        are called on the storage thread. `segment_tables` become the `.producers` files of the
-        segments at their offsets.
+        If `manifest` is given, the job then replaces `log.snapshot` with its result, and has the
+        files `garbage` deleted. If `producers` is given, its result replaces `log.producers`. Both
+        functions are called on the storage thread. Each of `segment_tables` is written as the
+        `.producers` file of the segment that begins at its offset.
         """
         self._manifests += manifest is not None
         self._cancel_early(self._dirty)

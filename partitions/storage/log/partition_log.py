@@ -59,13 +59,13 @@ from raftlog.types import Buffer, Configuration, Entry, EntryKind, LogPosition, 
 POINTS_PER_RECORD = threshold(64, tiny=(2,))
 ABORTED_PER_TURN = threshold(2000, tiny=(1,))
 UNSAVED_TIERING_MAX = threshold(64, tiny=(2,))
-"""After this many committed entries about tiered storage, the log writes a manifest, so that those
-entries can leave memory."""
+"""After this many committed entries about tiered storage, the log saves their combined effect in
+`log.snapshot`, so that it need not keep them in memory."""
 DIRECT_BYTES_MIN = threshold(256 * 1024, tiny=(1, 1000))
 """Only an append of at least this size bypasses the page cache. A smaller one gains nothing."""
 DIRECT_FREE_BYTES = threshold(64 * 1024 * 1024, tiny=(0,))
-"""Within this many bytes of a segment's limit, appends are not queued for direct writes. So sealing
-the segment finds no write to wait for."""
+"""Appends within this many bytes of a segment's size limit do not use direct I/O. So the event loop
+need not wait for a queued direct write when it rolls the segment."""
 _DATA = EntryKind.DATA
 
 
@@ -134,8 +134,8 @@ class PartitionLog:
         """This is true if a snapshot has replaced the log since the checkpoint that `open` got. The
         write-ahead log's records of this group from before that snapshot must be ignored."""
         self.birth = loaded.birth
-        """The index and term at which the log was created, or last replaced by a snapshot, identify
-        its files."""
+        """This identifies the log's files: it is the Raft (index, term) at which the log was
+        created, or last replaced by a snapshot."""
         self.catalog = loaded.catalog or Catalog(self.files, self.path, loaded.birth)
         self._meta = loaded.meta
         self._segments = loaded.segments
@@ -143,8 +143,8 @@ class PartitionLog:
         self.log_start_offset = loaded.log_start
         self.tier = loaded.tier
         self._tier_saved = self._tier_unsaved = 0
-        """These are `tier.index` as of the last manifest, and the number of entries about tiered
-        storage that were applied since."""
+        """`_tier_saved` is the Raft index of the last entry about tiered storage whose effect was
+        saved in `log.snapshot`. `_tier_unsaved` counts such entries that were applied since."""
         self.states = loaded.states
         self.producers = loaded.states.producers
         self.transactions = loaded.states.transactions
@@ -156,17 +156,19 @@ class PartitionLog:
         here."""
         self._garbage: list[Segment] = []
         self._leaving: list[Source] = []
-        """Sync jobs are removing these segments. Until their manifest is written, a scan of the
-        producers may still need their batches."""
+        """These segments have left the log, and pending sync jobs will delete them. Until such a
+        job has saved the producers' state in `log.snapshot`, rebuilding that state may still need
+        their batches."""
         self._manifest: list[bytes] | None = None
         self._scan: StatesScan | None = None
-        """The last scan of the producers is kept until the log is truncated or loses files."""
+        """This is the latest rebuild of the producers' state at an earlier offset. It is kept, so
+        that a retry after WouldBlock can continue it, until the log is truncated or loses files."""
         self._segment_producers = SegmentProducers(loaded.since_table)
         self._committed_index = 0
         self._unsaved_from = self._segments[-1].first_index
         self._unsaved_bytes = self._segments[-1].size
-        """These are the first entry, and the number of bytes, that `log.producers` does not
-        cover."""
+        """The producers' state that was last saved in `log.producers` does not cover the entries
+        from index `_unsaved_from` on, which have `_unsaved_bytes` of batches."""
         self._sealed_bytes = 0
         self._with_aborted: list[Segment] = []
         """This lists the sealed segments that have aborted transactions, and then the active
@@ -201,11 +203,15 @@ class PartitionLog:
         files: FileCache | None = None,
         restored_start: int | None = None,
     ) -> Self:
-        """Create an empty log above `snapshot`; existing files at `path` are removed.
+        """Create an empty log that begins after the position of `snapshot`. Existing files at
+        `path` are removed.
 
-        Nothing is synced: until the first `sync_job` has run (it also syncs the directory and
-        its parent) the write-ahead log must be able to create the log again. With
-        `restored_start`, which `open` needs too, the log starts there, in its remote tier.
+        Nothing is synced: until the first `sync_job` has run (it also syncs the directory and its
+        parent) the write-ahead log must be able to create the log again.
+
+        `restored_start` is for a log that is restored from tiered storage, and must be passed to
+        `open` too. It becomes the log start offset, and the records from there up to `snapshot` are
+        in the object store.
         """
         files = files or FileCache(fs)
         loaded = create_log(files, path, config, snapshot)
@@ -223,14 +229,19 @@ class PartitionLog:
         files: FileCache | None = None,
         restored_start: int | None = None,
     ) -> Self:
-        """Open the log up to its durable end; the rest is truncated.
+        """Open an existing log, and truncate it to the last entry that is known to be durable.
+        Raises CorruptLog, which names the damaged file.
 
-        It ends at min(checkpoint, trusted_index), without a checkpoint at `trusted_index`, but
-        never below where it begins: the position of a snapshot installed since may be higher. The
-        replay of the write-ahead log must skip entries at or below `last()`, and entries above
-        `last() + 1`, which a later truncation removes. `trusted_index` None is for reading a
-        stopped broker's files: all well-formed entries are accepted, with the CRCs checked after
-        the last point of the index. Raises CorruptLog naming the file.
+        That entry is the one of the log's `checkpoint` or `trusted_index`, whichever is lower; the
+        latter accounts for truncations since the checkpoint. Without a checkpoint it is
+        `trusted_index`. But the log never ends before its own snapshot, which may have been
+        installed after the checkpoint.
+
+        The caller then replays the write-ahead log. It must skip entries at or below `last()`, and
+        entries above `last() + 1`, which a later truncation removes.
+
+        With `trusted_index` None, which is for reading a stopped broker's files, all well-formed
+        entries are accepted. CRCs are then checked after the last point of the sparse index.
         """
         files = files or FileCache(fs)
         loaded = load_log(files, path, config, checkpoint, trusted_index)
@@ -267,8 +278,9 @@ class PartitionLog:
 
     @only_reads
     def _delay_index_bytes(self) -> dict[BatchFile, int]:
-        """Return the bytes that a delay topic stores beside each segment: its sidecar, and for the
-        last segment also the index of delayed records. Other topics get an empty result."""
+        """Return, for each segment of a delay topic, the bytes besides its batches that count
+        towards the log's size. Those are its `.raft` file, and for the last segment also the index
+        of delayed records. Other topics get an empty result."""
         if self.index_bytes is None:
             return {}
         sizes: dict[BatchFile, int] = {each: each.side_size for each in self._segments}
@@ -329,7 +341,8 @@ class PartitionLog:
 
     @only_reads
     def controls(self) -> list[Entry]:
-        """Return the CONTROL entries that must be applied again after a restart, oldest first."""
+        """Return the CONTROL entries (commands to the log, such as moving its start) that must be
+        applied again after a restart, oldest first."""
         return [entry for segment in self._segments for entry in segment.controls()]
 
     @only_reads
@@ -455,8 +468,8 @@ class PartitionLog:
         return out
 
     def _check_terms(self, segment: Segment, entries: Sequence[Entry]) -> None:
-        """Compare the leader epochs of batches, which are outside the CRC, with the sidecars'
-        terms."""
+        """Raise CorruptLog unless the leader epoch in each batch is the Raft term that the log has
+        recorded for its entry. The batch's CRC does not cover that field."""
         term = self._runs.term(entries[0].index)
         if term == self._runs.term(entries[-1].index):
             wrong = [entry.index for entry in entries if entry.term != term]
@@ -487,8 +500,9 @@ class PartitionLog:
         return self.files.nowait()
 
     def _states_at(self, offset: int) -> FoundStates:
-        """Rebuild the producers and transactions as of `offset`. Under `nowait`, this raises
-        WouldBlock until the scan is complete."""
+        """Rebuild the state of the producers and transactions as of `offset`, by scanning batches.
+        Inside a `nowait` context, the scan runs in the background, and this raises WouldBlock until
+        it is complete."""
         scan, reactor = self._scan, self.files.reactor
         may_wait = reactor is None or self.files.may_wait
         if scan is None or scan.offset != offset or (may_wait and scan.result is None):
@@ -513,7 +527,9 @@ class PartitionLog:
     # --- appends
 
     def append(self, entries: Sequence[Entry], *, may_queue: bool = False) -> None:
-        """Append entries, with one write to the segment and at most one to the sidecar.
+        """Append entries, with one write to the segment's `.log` file and at most one to its
+        `.raft` file. With `may_queue`, a large write may be left to the next sync, which uses
+        direct I/O.
 
         Raises CorruptLog if an entry does not continue the log or does not match its batch: this
         replica has diverged and must go offline. Raises ValueError for a gap in the indices.
@@ -640,8 +656,12 @@ class PartitionLog:
             self._write_sidecar(active, side)
 
     def _may_save_times(self, active: Segment) -> bool:
-        """Return whether a new segment may record with its first batch that it needs no
-        `time_check`. That record also vouches for the compacted files."""
+        """Return whether a new segment may be marked, with its first batch, as having correct
+        timestamps in its index, so that a restart skips its `time_check`.
+
+        A restart takes that mark to cover the compacted files too. So if there are any, the
+        previous segment must have the mark as well.
+        """
         if active.times_saved or not self.files.tables.has_catalogs():
             return False
         return not self.compacted.files or any(each.times_saved for each in self._segments[-2:])
@@ -683,8 +703,9 @@ class PartitionLog:
             count -= 1
 
     def save_times(self, segment: Segment) -> None:
-        """Record in the sidecar that the segment needs no further `time_check`. The next sync job
-        makes that durable."""
+        """Save in a segment's `.raft` file that its index has the records' real timestamps, with
+        any corrections that a `time_check` has made. Later restarts then skip that check. The next
+        sync job makes this durable."""
         tables = segment.tables
         count = tables.points_saved if tables.is_resident else 0
         record = Times(segment.max_timestamp, tables.fresh.points.encode_times(count))
@@ -704,10 +725,12 @@ class PartitionLog:
                 self._states_at(file_position.offset)
 
     def truncate(self, first: int) -> None:
-        """Remove entries from `first` on. Beyond the end, it only reverts producer state of
-        proposed batches that were never written.
+        """Remove the entries from index `first` on, and revert the producers' state for batches
+        that were proposed but never written. If `first` is beyond the log's end, only the latter
+        happens.
 
-        A cut below the last checkpoint must be durable in the write-ahead log before this.
+        A truncation below the last checkpoint must be durable in the write-ahead log before this
+        call.
         """
         if first <= self._meta.position.index:
             raise ValueError(f"{self.path}: cannot cut at {first}, at or below the snapshot")
@@ -743,14 +766,16 @@ class PartitionLog:
     @property
     @only_reads
     def has_garbage(self) -> bool:
-        """Whether the next `sync_job` has files to delete, or must write a manifest anyway."""
+        """Whether the next `sync_job` must write a new `log.snapshot`: because there are files to
+        delete, or because many entries about tiered storage are not saved there yet."""
         is_due = self._tier_unsaved >= UNSAVED_TIERING_MAX
         return bool(self._garbage or self.compacted.garbage()) or is_due
 
     @only_reads
     def retention_target(self, now_ms: int, high_watermark: int) -> int | None:
         """Return the log start offset that retention by age and size calls for, or None for no
-        change. The leader proposes it as a trim; nothing is deleted here."""
+        change. Nothing is deleted here: the leader proposes an entry that moves the log start
+        there."""
         if self.is_restoring:
             return None
         files, config, start = self.batch_files(), self.config, self.log_start_offset
@@ -763,8 +788,8 @@ class PartitionLog:
         )
 
     def committed(self, index: int, offset: int) -> None:
-        """Apply the control entries, such as trims, up to the commit index `index`. `offset` is the
-        offset after that entry."""
+        """Apply the CONTROL entries, such as moves of the log start, up to the new commit index
+        `index`. `offset` is the offset after that entry."""
         self._committed_index = index
         first_control = self.states.controls.first_index
         for at, control in self.states.committed(index, offset):
@@ -803,12 +828,15 @@ class PartitionLog:
             self.apply_trim(0, applied_index)
 
     def apply_trim(self, offset: int, applied_index: int | None = None) -> None:
-        """Apply a committed trim: move the log start up, at most to the end.
+        """Raise the log start offset to `offset`, at most to the log's end, as a committed entry
+        demands. Drop the segments that are no longer needed.
 
-        Segments completely below it, or below the local start, and up to `applied_index` (committed
-        entries) are removed from the log at once, and from the disk with the next `sync_job`.
-        Without `applied_index`, only segments that end with a data entry are removed: a trim
-        implies that it is committed.
+        Those are the segments that lie completely below the log start, or below the offset that
+        local retention has reached, and whose entries are all committed. They leave the log at
+        once, and the disk with the next `sync_job`.
+
+        Entries up to `applied_index` count as committed. Without it, only segments that end with a
+        batch are dropped: a batch below the new log start must be committed.
         """
         end = self._segments[-1].end_offset
         self.log_start_offset = max(self.log_start_offset, min(offset, end))
@@ -841,9 +869,9 @@ class PartitionLog:
         return segment.last_index <= applied_index
 
     def _drop(self, count: int) -> None:
-        """Move the snapshot past the oldest `count` segments. Their files stay on disk until a
-        sync job has made the new manifest durable, so a crash finds either the old log or the
-        new one."""
+        """Drop the oldest `count` segments from the log, and advance its snapshot position past
+        them. Their files stay on disk until a sync job has made the new `log.snapshot` durable, so
+        a crash finds either the old log or the new one."""
         last = self._segments[count - 1]
         position = LogPosition(last.last_index, self.term(last.last_index), last.end_offset)
         self._meta = SnapshotMeta(position, self._configuration_at(position.index))
@@ -934,17 +962,17 @@ class PartitionLog:
         return self._manifest
 
     def _encoder(self) -> Callable[[FoundStates], list[bytes]]:
-        """Capture the log's present description, and return a function that encodes it as a
-        manifest. That function takes the producers at the snapshot's position, and may run on any
-        thread."""
+        """Return a function that encodes `log.snapshot` for the log as it is now. That function
+        takes the producers' state at the snapshot's position, and may run on any thread."""
         epochs, segments = self._runs.epochs(self._meta.position.index), self.compacted.segments
         manifest = partial(SnapshotManifest, self.birth, self._meta, self.log_start_offset, epochs)
         tier = self.tier
         return lambda found: manifest_parts(manifest(found.states, segments, tier), found.encoded)
 
     def _take_garbage(self) -> tuple[Callable[[], bytes], list[str]]:
-        """Return a function that encodes the manifest in a sync job, and the paths that the job
-        deletes once that manifest is durable."""
+        """Prepare the deletion of the files that the log no longer needs. Return a function with
+        which a sync job encodes the new `log.snapshot`, and the paths that the job deletes once
+        that file is durable."""
         if not self.sync.owes_manifest:
             self._leaving = []
         encode = self._encoder()
@@ -958,10 +986,11 @@ class PartitionLog:
         return lambda: b"".join(encode(scan.run())), [*removed, *self.compacted.take_garbage()]
 
     def _forget_tiering(self) -> None:
-        """Forget the entries about tiered storage whose effect the next manifest has.
+        """Drop from memory the applied entries about tiered storage, whose effect the next sync job
+        saves in `log.snapshot`.
 
-        That is safe because the next job writes the manifest, and only later jobs write catalog
-        rows without those entries.
+        `log.catalog` will lack those entries too. That is safe, because only later jobs write it
+        without them.
         """
         for segment in reversed(self._segments) if self._tier_unsaved else ():
             if segment.last_index < self._tier_saved:
@@ -1038,8 +1067,9 @@ class PartitionLog:
         self.compacted.close()
 
     def sync_job(self) -> Callable[[], None]:
-        """Return a job for the storage thread that makes all present entries durable. If segments
-        were trimmed, it also writes a manifest and then deletes them."""
+        """Return a job for the storage thread that makes all present entries durable. If the log
+        has dropped segments, the job also writes a new `log.snapshot`, and then has their files
+        deleted."""
         producers = self._recent_producers()
         self.sync.also(
             self.catalog.job(self._segments, self._runs, partial(self.sync.touch, recent_bytes=0))
@@ -1051,8 +1081,9 @@ class PartitionLog:
         return self.sync.job(manifest, removed, producers, tables)
 
     def _recent_producers(self) -> Callable[[], bytes] | None:
-        """Return a function that encodes `log.producers`, if opening the log would otherwise read
-        too many batch headers; else None."""
+        """Return a function that encodes the producers' state for the file `log.producers`, or None
+        if saving it is not worthwhile yet. It is once a restart would have to read many batch
+        headers to rebuild that state."""
         if self._unsaved_bytes < self.config.producers_save_bytes:
             return None
         last = self.last()

@@ -40,8 +40,8 @@ from raftlog.types import Entry, LogPosition
 T = TypeVar("T")
 
 READ_BYTES = threshold(32 * 1024, tiny=(512,))
-"""The scan reads this many bytes at a time, or one larger batch. Between two reads its thread holds
-the interpreter's lock, which takes a millisecond with tiny batches."""
+"""A rebuild of the producers' state reads this many bytes at a time, or one larger batch. Between
+two reads its thread holds the GIL, which takes a millisecond with tiny batches."""
 READS_PER_STEP = threshold(64, tiny=(1,))
 
 
@@ -52,8 +52,8 @@ class Source(NamedTuple):
     base: int
     end_offset: int
     controls: Sequence[Entry] = ()
-    """For a segment that a trim has dropped, these are its CONTROL entries. The log will not apply
-    them again, so the scan's result must lack the producers that they have expired."""
+    """If the segment has been dropped from the log, these are its CONTROL entries. Some may expire
+    producers. The log will not apply them again, so a rebuild of the producers' state has to."""
 
 
 def sources_of(segments: Sequence[Segment], *, dropped: bool = False) -> list[Source]:
@@ -69,8 +69,8 @@ class FoundStates(NamedTuple):
 
     states: StatesSnapshot
     encoded: bytes
-    """The producers are also encoded as CBOR here, so that the event loop need not do that for a
-    manifest."""
+    """This is `states.producers` encoded as CBOR. The scan's thread does that, so that the event
+    loop need not when it sends a snapshot."""
 
 
 class StatesScan:
@@ -86,8 +86,11 @@ class StatesScan:
         leaving: Sequence[Source],
         offset: int,
     ) -> None:
-        """`leaving` are the segments before `sources` that a sync job is removing. They are only
-        read if that job has not written its manifest yet."""
+        """Prepare to rebuild the producers' state as of `offset`, from the segments `sources`.
+
+        `leaving` are the segments before those, which a pending sync job will delete. They are only
+        read if that job has not saved their state in `log.snapshot` yet.
+        """
         self.offset = offset
         self.result: FoundStates | None = None
         self._fs = files.fs
@@ -98,13 +101,14 @@ class StatesScan:
         self._states = LogStates(config)
         self._found: tuple[StatesSnapshot | None, tuple[LogPosition, StatesSnapshot] | None] | None
         self._found = None
-        """These are the two tables from which the scan can start: the nearest one of a segment or
-        of the manifest, and the one in `log.producers`."""
+        """These are the two saved states of the producers from which the scan can start: the result
+        of `_nearest`, and the contents of `log.producers`. It is None until they were read."""
         self._next: FilePosition | None = None
-        """This is the position of the next batch to read; None until the scan has chosen a
-        table."""
+        """This is the position of the next batch to read; None until the scan has chosen the saved
+        state of the producers from which it starts."""
         self._begin = 0
-        """The starting table already covers the batches below this offset."""
+        """The scan skips the batches below this offset, because the saved state of the producers
+        from which it starts includes them."""
         self._error: CorruptLog | None = None
 
     def run(self) -> FoundStates:
@@ -156,10 +160,11 @@ class StatesScan:
         self._found = self._nearest(), self._optional(f"{self._path}/{RECENT_NAME}", decode_recent)
 
     def _nearest(self) -> StatesSnapshot | None:
-        """Return the newest table of a segment up to the scan's offset, or else the manifest's.
+        """Return the newest saved state of the producers at or before the scan's offset: from a
+        segment's `.producers` file, or else from `log.snapshot`. Return None if there is none.
 
-        A missing or unreadable table of a segment is skipped, because an earlier table and the
-        batches have the same data. A damaged manifest raises CorruptLog.
+        A missing or unreadable `.producers` file is skipped, because an earlier one and the batches
+        since have the same data. A damaged `log.snapshot` raises CorruptLog.
         """
         for source in reversed(self._sources):
             saved = self._optional(f"{source.path}.producers", decode_states)
@@ -211,7 +216,8 @@ class StatesScan:
             self._next = FilePosition(0, source.end_offset)
 
     def _finish(self) -> None:
-        """Apply the expiries in the dropped segments, which are committed, and set the result."""
+        """Complete the scan and set `result`. First expire the producers as the CONTROL entries of
+        the dropped segments demand, which are all committed."""
         for entry in self._controls:
             self._states.other_appended(entry)
         if self._controls:

@@ -29,14 +29,15 @@ from raftlog.thresholds import threshold
 SMALL_TABLE = threshold(64, tiny=(0, 1))
 """A table of up to this many producers is encoded on the event loop, in half a millisecond."""
 BATCHES_PER_PRODUCER = 2
-"""A large table is saved once it spares this many batch headers for each of its producers. Reading
-the header of a batch takes about as long as encoding a producer."""
+"""The state of many producers is only saved once that spares a restart the reading of this many
+batch headers per producer. Reading a header takes about as long as encoding a producer."""
 BATCHES_PER_SEGMENT = threshold(16, tiny=(0,))
 BYTES_PER_BATCH = 8 * 1024
-"""In the cost of a replay, this many bytes count as one batch. Opening a segment counts as
-BATCHES_PER_SEGMENT batches."""
+"""In the estimated cost of rebuilding the producers' state from a log, this many bytes count as
+much as one more batch. Opening a segment counts as BATCHES_PER_SEGMENT batches."""
 WAITING_MAX = 4
-"""At most this many large tables wait for a sync job. Beyond that, the oldest is not saved."""
+"""At most this many `.producers` files wait to be written by a sync job. Beyond that, the oldest is
+skipped."""
 
 
 def replay_cost(entries: int, size: int) -> int:
@@ -57,19 +58,22 @@ class SegmentProducers:
     __slots__ = ("_samples", "_unsaved_cost", "_waiting")
 
     def __init__(self, unsaved: Sequence[Segment]) -> None:
-        """`unsaved` are the sealed segments whose batches no saved table covers yet."""
+        """`unsaved` are the sealed segments since the log's last `.producers` file, whose batches a
+        restart would have to read to rebuild the producers' state."""
         self._unsaved_cost = sum(map(_cost_of, unsaved))
         self._samples: tuple[ClockSample, ...] | None = ()
-        """These are the samples of the leader's clock in the last table that was saved or queued
-        since the log was opened. None forces a table at the next roll."""
+        """These are the samples of the leader's clock, by which producers expire, in the last
+        `.producers` file that was written or queued since the log was opened. A change makes the
+        next segment get such a file, and so does None."""
         self._waiting: list[tuple[Segment, StatesSnapshot]] = []
 
     def rolled(self, old: Segment, new: Segment, states: LogStates, sync: SyncState) -> None:
-        """Save or queue a table for the segment `new`, which follows `old`, if one is due.
+        """Write or queue a `.producers` file, with the producers' state, for the segment `new` that
+        has just followed `old`, if one is due.
 
-        A table is always due if the samples of the leader's clock have changed. The last table may
-        have been taken before an expiry in an earlier segment was committed, and once that segment
-        is deleted, nothing else would remove the expired producers from it.
+        One is always due if the samples of the leader's clock, by which producers expire, have
+        changed. The previous file may still list producers that an entry in an earlier segment has
+        expired since. Once that segment is deleted, nothing else would remove them.
         """
         self._unsaved_cost += _cost_of(old)
         count, samples = len(states.producers), tuple(states.expiry.samples)
@@ -83,16 +87,18 @@ class SegmentProducers:
             del self._waiting[:-WAITING_MAX]
 
     def truncated(self, active: Segment) -> None:
-        """Drop the queued tables of the segments after `active`, which a truncation has removed.
-        Their saved tables are deleted too, so the next roll must save one."""
+        """Drop the queued `.producers` files of the segments after `active`, which a truncation has
+        removed. Their written ones are deleted with them, so the next new segment gets one in any
+        case."""
         self._waiting = [each for each in self._waiting if each[0].base <= active.base]
         self._samples = None
 
     def take(self, committed_index: int, first: Segment) -> list[StatesSnapshot]:
-        """Remove and return the queued tables that the next sync job may write.
+        """Remove and return the queued states of producers that the next sync job may write as
+        `.producers` files.
 
-        Those are the tables of segments that no truncation can remove: a segment with a committed
-        entry, and one that is not after the log's `first` segment.
+        A file may only be written once no truncation can remove its segment. That is so if the
+        segment has a committed entry, or is not after the log's `first` segment.
         """
         due = []
         while self._waiting:

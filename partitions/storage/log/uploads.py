@@ -14,8 +14,8 @@ from raftlog.only_reads import only_reads
 from raftlog.thresholds import threshold
 
 ABORTED_MAX = threshold(50_000, tiny=(1,))
-"""A remote segment ends at the marker of this many aborted transactions, so that its index can be
-fetched with one read."""
+"""An upload is cut short after this many aborted transactions. The remote segment's index lists
+them, and must stay small enough to be fetched with one read."""
 
 
 @dataclass(slots=True)
@@ -23,7 +23,8 @@ class _AbortedScan:
     """The aborted transactions found so far that have records at offsets `base` to `end` - 1."""
 
     birth: tuple[int, int]
-    """The scan begins again if a snapshot has replaced the log since."""
+    """This is the log's identity (`PartitionLog.birth`) when the search began. It changes when a
+    snapshot replaces the log, and the search then begins again."""
     base: int
     end: int
     found: list[AbortedTransaction]
@@ -42,8 +43,9 @@ class UploadPlanner:
 
     @only_reads
     def next_sealed(self, stable_offset: int) -> BatchFile | None:
-        """Return the local file with the first offset that is not uploaded yet. Return None unless
-        that file is sealed and ends at or below `stable_offset`."""
+        """Return the local file that is to be uploaded next, which has the first offset that is not
+        in the object store yet. Return None if that is the active segment, or ends above the last
+        stable offset `stable_offset`."""
         log = self._log
         file = log.file_at(max(log.tier.end, log.log_start_offset))
         return None if file is log.segments[-1] or file.end_offset > stable_offset else file

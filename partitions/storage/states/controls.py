@@ -1,9 +1,11 @@
-"""The CONTROL entries of a partition's log. They take effect when they are committed.
+"""Encodes the CONTROL entries of a partition's log, and holds them until they are committed. They
+are commands to the log itself: they have no records, and take effect at their commit.
 
-A trim moves the log start up to an offset: retention and DeleteRecords propose them. A clock entry
-has the leader's time (see `expiry`); it needs feature level 5. Three more kinds change the
-remote tier (`partitions.storage.remote.tier`), and need feature level 7. A `StateControl` has the
-state of a delay topic (`partitions.delays.control_entries`), and needs level 8.
+A `Trim` raises the log start offset, for retention or DeleteRecords. A `LeaderClock` has the
+leader's time, by which idle producers expire (see `expiry`); it needs feature level 5. Three more
+kinds change the state of tiered storage (`partitions.storage.remote.tier`), and need level 7. A
+`StateControl` has the state of a delay topic (`partitions.delays.control_entries`), and needs level
+8.
 """
 
 from __future__ import annotations
@@ -23,7 +25,8 @@ _CLOCK = Struct(">BBqQ")
 _VERSION = 1
 _TRIM_KIND, _CLOCK_KIND, _UPLOADED_KIND, _LOCAL_TRIM_KIND, _DROP_KIND, _STATE_KIND = range(1, 7)
 CLOCK_SAMPLES_MAX = 64
-"""A log remembers at most this many unexpired samples of the leader's clock."""
+"""The leader writes its time to the log now and then, so that replicas can expire idle producers. A
+log remembers at most this many of those samples."""
 
 
 class Trim(NamedTuple):
@@ -42,7 +45,8 @@ class LeaderClock(NamedTuple):
 
 
 class StateControl(NamedTuple):
-    """Data that the log keeps for a higher layer, until a later entry of its kind replaces it."""
+    """A control entry with opaque data that the log keeps for another component, such as a delay
+    topic's progress. Only the latest entry of each `kind` is kept."""
 
     kind: int
     data: bytes
@@ -105,12 +109,13 @@ def decode_control(payload: Buffer) -> Control:
 
 
 def spent_controls(controls: Sequence[tuple[int, int, Buffer]]) -> set[int]:
-    """Return the indices of the committed CONTROL entries that a restart need not apply, because
-    others have the same effect. `controls` are (index, offset, payload).
+    """Return the Raft indices of those committed CONTROL entries that a restart need not apply
+    again, because others supersede them. `controls` are (index, offset, payload).
 
-    Still needed are the highest trim, the clock entry that expires the most, the unexpired clock
-    samples, and the last `StateControl` of each kind. Entries about tiered storage are never
-    returned: they are needed until a manifest has their effect.
+    These are still needed: the `Trim` with the highest log start, the `LeaderClock` that expires
+    the most producers, the `LeaderClock` entries whose time has not expired yet, and the last
+    `StateControl` of each kind. So are all entries about tiered storage, until `log.snapshot`
+    includes their effect.
     """
     controls = [each for each in controls if not is_tiering(each[2])]
     states = {payload[2]: index for index, _, payload in controls if payload[1] == _STATE_KIND}

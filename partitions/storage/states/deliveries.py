@@ -1,8 +1,9 @@
-"""The sequence numbers by which a target's log knows how far each delay topic has delivered.
+"""Lets a partition tell how far each delay topic has delivered to it. A delay topic holds records
+until they are due, and then appends them to a target topic.
 
-A delay topic gives rising numbers to the batches that it delivers. A batch's producer id stands for
-the delay topic, and its epoch and sequence are the number. So the table of producers has the last
-sequence together with the batch, and keeps it through truncations, retention, compaction and
+It acts as an idempotent producer there: it has a producer id of its own, and numbers its deliveries
+in the batches' epoch and sequence fields. So the target's table of producers records the last
+delivery atomically with the batch, and keeps it through truncations, retention, compaction and
 snapshots. These producers never expire, and clients cannot use their ids.
 """
 
@@ -12,7 +13,8 @@ from typing import Final
 
 DELAY_ID_BITS: Final = 56
 DELAY_ID_PREFIX: Final = 0x7D
-"""The producer ids of delay topics begin with this byte. Clients' ids count up from 0."""
+"""A delay topic delivers its due records to their target under a producer id whose highest byte is
+this. Clients' ids count up from 0, so they never collide."""
 _SEQUENCE_BITS: Final = 31
 
 
@@ -24,10 +26,12 @@ def delay_producer_id(topic_id: bytes) -> int:
 
 
 def epoch_and_sequence(step: int) -> tuple[int, int]:
-    """Split the number of a delay topic's delivery into its batch's producer epoch and sequence."""
+    """Split the serial number that a delay topic gives to a delivery into the producer epoch and
+    the sequence number of the delivered batch."""
     return divmod(step, 1 << _SEQUENCE_BITS)
 
 
 def step_of(epoch: int, sequence: int) -> int:
-    """Combine a batch's producer epoch and sequence into the number of a delay topic's delivery."""
+    """Combine the producer epoch and the sequence number of a batch that a delay topic has
+    delivered into the serial number of that delivery."""
     return epoch << _SEQUENCE_BITS | sequence

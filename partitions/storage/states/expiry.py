@@ -27,7 +27,8 @@ class ClockSample(NamedTuple):
 
 
 class ProducerExpiry:
-    """Keeps a log's committed samples of the leader's clock, until they expire."""
+    """Decides when a log's idle producers expire. It keeps the samples of the leader's clock that
+    were committed to the log, each until it is older than `producer.id.expiration.ms`."""
 
     __slots__ = ("samples",)
 
@@ -36,8 +37,9 @@ class ProducerExpiry:
         """The samples are in the order of their offsets."""
 
     def wanted(self, now_ms: int, end_offset: int, expiration_ms: int) -> LeaderClock | None:
-        """Return the clock entry that the leader of a log with producers should propose now, or
-        None."""
+        """Return the entry with the leader's time that is due now, for a log that has producers;
+        None if none is. One is due when a new sample of the clock is needed, or when an old sample
+        has expired, and with it the producers that have not written since."""
         expired = [
             sample.offset for sample in self.samples if now_ms - sample.time_ms >= expiration_ms
         ]
@@ -48,8 +50,8 @@ class ProducerExpiry:
         return LeaderClock(now_ms, 0) if is_due and end_offset > last.offset else None
 
     def committed(self, clock: LeaderClock, offset: int) -> None:
-        """Apply a committed clock entry at `offset`. Applying it again after a restart does no
-        harm."""
+        """Apply a committed entry with the leader's time, which is at `offset`: add its sample, and
+        drop those that it expires. Applying it again after a restart does no harm."""
         samples = [sample for sample in self.samples if sample.offset > clock.expired_below]
         if offset > (samples[-1].offset if samples else clock.expired_below):
             samples.append(ClockSample(offset, clock.time_ms))

@@ -1,4 +1,6 @@
-"""The states of one log, in one place: the log's methods call this, and know none of them."""
+"""Bundles the state that follows from a log's entries: producers, their expiry, transactions and
+pending CONTROL entries. The log reports its appends, truncations and commits only to `LogStates`,
+which passes them on."""
 
 from __future__ import annotations
 
@@ -91,8 +93,9 @@ class LogStates:
         return self.producers.truncate(offset) and self.transactions.truncated(offset)
 
     def committed(self, index: int, offset: int) -> list[tuple[int, Trim | TierControl]]:
-        """Apply the commit of the entries up to `index`, which end at `offset`. Return the trims
-        and changes of tiered storage among them, with their indices, for the log to carry out."""
+        """Apply the commit of the entries up to `index`, which end at `offset`. Return the CONTROL
+        entries among them that the log itself must carry out, with their indices: moves of the log
+        start, and changes of tiered storage."""
         self.producers.settled(offset)
         self.transactions.committed(offset)
         changes: list[tuple[int, Trim | TierControl]] = []
@@ -111,8 +114,9 @@ class LogStates:
         return changes
 
     def snapshot(self, offset: int) -> StatesSnapshot:
-        """Return the states of the log, which must end at `offset`. The result may share
-        dictionaries with the live states; see `copy`."""
+        """Return the current producers and transactions, as the state at `offset`, which must be
+        the log's end. The result may share dictionaries with the live state, so later appends may
+        change it; `copy` avoids that."""
         samples = tuple(self.expiry.samples)
         return StatesSnapshot(offset, self.producers.written(), self.transactions.open, samples)
 
@@ -125,7 +129,8 @@ class LogStates:
         )
 
     def restore(self, saved: StatesSnapshot, others: Iterable[Entry] = ()) -> None:
-        """Restore the states; `others` are the CONTROL entries in the log."""
+        """Reset the producers, transactions and clock samples to `saved`. `others` are the log's
+        CONTROL entries, which are applied (again) when their commit is reported."""
         offset, producers, transactions, samples = saved
         self.producers.restore(offset, producers)
         self.transactions.restore(offset, transactions)

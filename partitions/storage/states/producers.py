@@ -136,8 +136,9 @@ class ProducerTable:
 
     @only_reads
     def delivered(self, producer_id: int) -> int:
-        """Return the number of the last delivery by the delay topic with this producer id; 0 if
-        none."""
+        """Return the serial number of the last batch that a delay topic has delivered to this
+        partition, or 0 if there is none. `producer_id` is the id under which that topic writes
+        here."""
         state = self._states.get(producer_id)
         if state is None or not state.batches:
             return 0
@@ -145,7 +146,8 @@ class ProducerTable:
 
     @only_reads
     def may_expire(self) -> bool:
-        """Return whether any producer can expire, which those of delay topics never do."""
+        """Return whether the table has any producer that can expire. Delay topics, which write
+        their due records here under producer ids of their own, never do."""
         return any(not _is_delay_topic(producer) for producer in self._states)
 
     # --- before the append

@@ -26,7 +26,8 @@ class AbortedTransaction(NamedTuple):
     last_offset: int
     """This is the offset of the transaction's abort marker."""
     oldest_offset: int
-    """No transaction that ends later began before this offset."""
+    """No transaction that ends after this one began before this offset. That lets a search for
+    aborted transactions stop early."""
 
 
 class _Event(NamedTuple):
@@ -58,8 +59,8 @@ class LogTransactions:
         self._events: list[_Event] = []
         """These beginnings and ends of transactions are not committed yet."""
         self._restored = 0
-        """The state was restored as of this offset. Until that is committed, it is unknown which
-        transactions before it are decided."""
+        """The open transactions were last loaded from a saved state as of this offset. The last
+        stable offset is unknown until the high watermark has reached it."""
 
     def appended(self, header: BatchHeader, marker: EndTxnMarker | None) -> int | None:
         """Apply a written batch. If it is a marker that ends a transaction, return the first offset
@@ -121,7 +122,8 @@ class LogTransactions:
         return next(iter(self._undecided.values()), offset)
 
     def restore(self, offset: int, transactions: Mapping[int, int]) -> None:
-        """Restore what `open` was when the log ended at `offset`."""
+        """Reset the open transactions to those at the log's end `offset`. `transactions` maps the
+        producer id of each to its first offset."""
         self.open.clear()
         self.open.update(transactions)
         self._undecided = OrderedDict(sorted(transactions.items(), key=lambda item: item[1]))
