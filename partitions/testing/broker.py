@@ -58,11 +58,13 @@ SETTINGS = {
 """Simulated brokers start from these settings. Timeouts are short, so that a dead broker is fenced
 after little virtual time."""
 CHUNK_BYTES = 1024
-"""Reads from the disk are this small so that an operation needs several, although simulated files
-are small."""
+"""Simulated brokers read from the disk in chunks of this size. It is small, so that one operation
+needs several reads even though the files are small."""
 _SEGMENT = re.compile(r"partitions/(\d+)-.*/(\d+)\.log")
 REFERENCE_BYTES = (1, 1, 1, 80, 400, 0)
-"""Each broker draws its `wal.reference.min.bytes` from these: simulated batches are small."""
+"""Each simulated broker picks its `wal.reference.min.bytes` at random from these values. That is
+the size from which the write-ahead log points to a batch in its segment instead of copying it. The
+values are low because simulated batches are small."""
 DRAIN_LIMIT_US = 5_000_000
 _CLOCK_SPREAD_US = 3_600_000_000
 COMPACTION_BYTES_PER_SECOND = 50_000_000
@@ -116,7 +118,8 @@ class SimBroker:
         SETTINGS."""
         self.node = node
         self.address = node
-        """The broker's address on the virtual network is its node id, unless it is a clone."""
+        """This is the broker's address on the virtual network. It is the node id, except for a
+        duplicate of a broker that `clone` has made."""
         self.clones: list[SimBroker] = []
         self.kept_down = False
         """While this is True, a fault or an operator is working on the broker's machine, and nobody
@@ -124,8 +127,8 @@ class SimBroker:
         self.replica = ReplicaId(node, Random(f"directory/{world.seed}/{node}").randbytes(16))
         self.disk = VirtualDisk(Random(f"disk/{world.seed}/{node}"))
         self.latency: Latency = steady_disk
-        """This draws the disk's latency from the next start on. `slow` also changes it for the
-        running process."""
+        """This function picks a random latency for each disk job, from the broker's next start on.
+        `slow` also changes it for the running process."""
         self.read_latency: Callable[[Random], int] = steady_reads
         """This draws the latency of a read that misses the page cache."""
         self.waits_for_disk: list[str] = []
@@ -171,8 +174,8 @@ class SimBroker:
 
     @property
     def has_given_up(self) -> bool:
-        """Return whether the broker ran on a copy of a directory and has marked it as stale. It is
-        then right to exit."""
+        """Whether the broker was started on a snapshot of a disk, and has found and marked that
+        directory as stale. Its exit is then expected, and no failure."""
         return self.is_copy and self.disk.exists(stale_directory.FILE_NAME)
 
     def format(self, voters: list[SimBroker], recovery: str = "") -> None:
@@ -215,7 +218,8 @@ class SimBroker:
         self.replica = read_properties(disk).replica
 
     def take_over(self, original: SimBroker, disk: VirtualDisk) -> None:
-        """Stand in for a broker of another simulation, on a snapshot of its volume."""
+        """Make this stopped broker a copy of `original`, a broker of another simulated cluster: it
+        gets the same settings, and `disk`, a snapshot of the original's disk."""
         self.settings, self.unchecked_settings = original.settings, original.unchecked_settings
         self.starts = original.starts + 1000
         self.find_disk(disk)
@@ -321,8 +325,9 @@ class SimBroker:
             self.waits_for_disk.append(f"{path} in {' > '.join(callers)}")
 
     def _unlinked(self, path: str) -> None:
-        """Record a deleted segment as blocking the event loop, unless it was never committed: the
-        size of such segments is bounded."""
+        """Record the deletion of a segment file in `waits_for_disk` if it ran on the event loop. A
+        segment without committed records is exempt, because such segments are small enough to
+        delete there."""
         found = _SEGMENT.fullmatch(path)
         replica = found and self.broker.manager.replicas.get(int(found[1]))
         if found and replica and int(found[2]) >= replica.high_watermark:
@@ -336,8 +341,9 @@ class SimBroker:
             self._waited(path)
 
     def _limit_descriptors(self, settings: BrokerSettings, peers: int) -> FileLimits:
-        """Limit the disk's open files to the broker's descriptor budget for storage, without any
-        reserve, and return the limits."""
+        """Limit the files that the virtual disk may have open to exactly the broker's share of file
+        descriptors for storage, so that any excess fails. Return the matching limits for the
+        broker."""
         limit = divide(0, settings, peers, 1).needed + self.spare_descriptors
         budget = divide(limit, settings, peers, 1)
         self.disk.descriptors_max = STORAGE + budget.idle_files + budget.pinned_files
@@ -442,7 +448,8 @@ class SimBroker:
         self._world.bad_messages.append((self.address, f"group {group}, from {sender}: {fault}"))
 
     def _leaders_changed(self) -> None:
-        """Add this broker's new leaders to the trace."""
+        """Add the partition leaders that this broker has newly learned of to the simulation's
+        trace."""
         table = self.broker.leader_notices.table
         changed = table.since(self._traced_version, len(table))
         self._traced_version = changed.version

@@ -18,11 +18,12 @@ class ClonedCluster:
     """
 
     def __init__(self, original: SimCluster, random: Random, *, frozen: bool = True) -> None:
-        """Take the snapshots of all running brokers, at one moment."""
+        """Build the second cluster from snapshots of the disks of all running brokers of
+        `original`, taken at one moment. Unless `frozen`, the snapshots lack what was not synced."""
         self.cluster = SimCluster(original.seed, len(original.brokers), whole_trace=False)
         self.changes: list[str] = []
-        """These are the object keys that the clone has written or deleted, except the cluster's
-        marker and the objects with which it tests the store."""
+        """These are the keys that this second cluster has written or deleted in the shared object
+        store. The objects with which brokers check that they reach the same store are left out."""
         self.removed: list[str] = []
         self._original = original
         self._has_ended = False
@@ -44,7 +45,7 @@ class ClonedCluster:
         self.cluster.start()
 
     def end(self) -> None:
-        """Freeze the clone: its virtual time no longer advances."""
+        """Freeze this second cluster: its virtual time no longer advances with the original's."""
         self._has_ended = True
 
     def _keep_pace(self) -> None:

@@ -1,4 +1,5 @@
-"""The process of a command, such as a copier, which can be killed at any point."""
+"""Simulates the process of a command-line tool, such as a backup, which a test can kill at any
+request."""
 
 from __future__ import annotations
 

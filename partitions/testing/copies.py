@@ -19,8 +19,8 @@ _POLL_US = 20_000
 
 
 class Violation(AssertionError):
-    """A check raises this when an invariant is broken. If `detail` is given, a verdict reports the
-    anomaly under `name`."""
+    """A check raises this when an invariant is broken. With a `detail`, that is the message, and
+    `name` is the kind of anomaly for the test's report. Otherwise `name` is the message."""
 
     def __init__(self, name: str, detail: str = "") -> None:
         super().__init__(detail or name)
@@ -28,7 +28,8 @@ class Violation(AssertionError):
 
 
 def anomaly_of(error: Exception) -> str:
-    """The name under which a verdict reports the exception that has ended a run."""
+    """Return the kind of anomaly that a test's report shows for the exception that ended a
+    simulation: a Violation's name, or else the exception's class name."""
     return error.name if isinstance(error, Violation) else type(error).__name__
 
 

@@ -37,7 +37,8 @@ HANDSHAKE_US = 3_000_000
 CONNECTION_KINDS = (CONTROL, BULK)
 CONNECTION_NAMES = ("control", "bulk")
 UNDELIVERED_MAX = 10_000
-"""A connection with more items in flight is closed."""
+"""A simulated connection to a peer is closed once it has more than this many undelivered
+messages."""
 
 
 class PeerEvents(Protocol):
@@ -113,7 +114,8 @@ class SimMesh:
                     self._dial(_Dial(node, kind))
 
     def meet(self, other: SimMesh) -> bool:
-        """Shake hands with a broker of another simulation. Returns whether either accepts it."""
+        """Run the peer handshake between this broker and one of another simulated cluster, without
+        a connection. Return whether either would accept the other as a peer."""
         mine, theirs = self._hello(0, other._me.replica), other._hello(0, self._me.replica)
         return any([self._is_peer(mine, theirs, None), other._is_peer(theirs, mine, None)])
 

@@ -56,8 +56,9 @@ class SimNetwork:
 
 
 class _Response(Awaitable[T]):
-    """A pending response that, unlike a coroutine, need not be awaited: the caller may give up
-    after an earlier one fails."""
+    """An awaitable for the response to a request that was already sent. Unlike a coroutine, it
+    causes no warning if it is never awaited, as when a client gives up after an earlier request has
+    failed."""
 
     def __init__(self, wait: Callable[[], Awaitable[T]]) -> None:
         self._wait = wait

@@ -27,7 +27,8 @@ _POLL_US = 50_000
 
 
 class BucketWatch:
-    """Raises Violation at the moment when an object that is needed is replaced or removed."""
+    """Watches the simulated object store, and raises Violation as soon as a segment's object is
+    overwritten with other bytes, or is deleted while a log or a manifest still lists it."""
 
     def __init__(self, cluster: SimCluster, topic: str) -> None:
         """Start watching the bucket. `topic` must exist, and its tiering must never be turned
@@ -91,7 +92,8 @@ class BucketWatch:
         self._bucket.objects.pop(key, None)
 
     def _listed(self, prefix: str) -> tuple[RemoteSegment, ...]:
-        """Return the segments that the newest head object of a partition's manifest lists."""
+        """Return the segments that the root object of a partition's newest manifest lists itself,
+        which are the most recent ones."""
         objects = self._bucket.objects
         heads = [key for key in objects if key.startswith(f"{prefix}/m") and parse_head(key)]
         return decode_head(prefix, max(heads), objects[max(heads)])[1].segments if heads else ()
@@ -120,8 +122,9 @@ async def stored_manifest(cluster: SimCluster, prefix: str) -> RemoteManifest | 
 
 
 async def check_objects(cluster: SimCluster, topic: str, partitions: int) -> None:
-    """Wait until every sealed segment is uploaded, and the bucket has just the objects that the
-    logs name, and a manifest that says the same. Raises Violation."""
+    """Wait until every sealed segment of the topic is uploaded, the bucket has only the segments
+    that the partitions' logs list, and each partition's manifest lists the same. Raises Violation
+    if an object is lost, or after a timeout."""
     give_up = cluster.reactor.now_us() + SETTLE_US
     for partition in range(partitions):
         while fault := await _fault_of(cluster, topic, partition):

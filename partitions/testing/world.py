@@ -17,8 +17,8 @@ PEER_PORT = 9093
 KAFKA_PORT = 9092
 LISTENER = "PLAINTEXT"
 GIVE_UP_US = 900_000_000
-"""A connection over a cut link is reset after this time, which is longer than any test, as on
-Linux."""
+"""A simulated connection over a cut link is reset after this time. As on Linux, that is 15 minutes,
+and so longer than any test."""
 _SPLIT = 0.125
 
 
@@ -52,8 +52,9 @@ class SimWorld:
         return other
 
     def rewind(self) -> None:
-        """Forget who led which term, after the cluster has gone back to an earlier state and may
-        elect other leaders."""
+        """Reset the check that each Raft term has only one leader. Call this after the cluster
+        was rolled back to an earlier state, from which it may elect other leaders for the same
+        terms."""
         self._leaders.clear()
 
     def note(self, address: int, word: str, *details: object) -> None:
@@ -67,8 +68,8 @@ class SimWorld:
         )
 
     def note_leader(self, address: int, group: int, term: int, node: int) -> None:
-        """Record that `address` names `node` as leader. Asserts that a term never has two
-        leaders."""
+        """Record in the trace that the broker at `address` sees `node` as the leader of a Raft
+        group in `term`. Asserts that a term never has two leaders."""
         self.note(address, "leader", group, term, node)
         known = self._leaders.setdefault((group, term), node)
         assert known == node, f"group {group} has two leaders in term {term}: {known} and {node}"
