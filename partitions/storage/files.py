@@ -203,7 +203,8 @@ class FileCache:
 
     @property
     def may_wait(self) -> bool:
-        """Whether reads may block on the disk now, which is false inside `nowait`."""
+        """Whether reads may block on the disk now. That is false inside a `nowait` context, where
+        they raise WouldBlock instead."""
         return not self._nowait.depth
 
     def refuse(self, text: str) -> None:

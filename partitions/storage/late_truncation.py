@@ -1,9 +1,10 @@
 """Postpones the truncation of files while a broker starts.
 
-A start cuts every log at its checkpoint, and the replay then writes the same bytes again. Freeing a
-block and allocating another can take milliseconds, for each of thousands of files. So a file only
-seems to be cut, and what was not overwritten is cut in the end. After a crash in between, that rest
-is there again, as it may be after any truncation that was not synced.
+A start truncates every log to its checkpoint, and the replay of the write-ahead log then writes the
+same bytes again. Freeing a disk block and allocating another can take milliseconds, for each of
+thousands of files. So a file only appears to be truncated at first, and what was not overwritten is
+really cut off at the end of the start. After a crash in between, that rest is there again, as it
+may be after any truncation that was not synced.
 """
 
 from __future__ import annotations

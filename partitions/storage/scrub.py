@@ -53,7 +53,8 @@ class LogScrub:
         return len(batches)
 
     def _drop_buffered(self, file: BatchFile) -> None:
-        """Evict the file from the read buffer, so that the scrub sees what the file has now."""
+        """Evict the file from the broker's read buffer, so that it is verified as it is now, and
+        not from a buffered copy."""
         assert isinstance(file, Segment | CompactedFile)
         if (pool := self._log.files.pool) is not None:
             for path in file.all_paths():

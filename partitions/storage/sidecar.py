@@ -84,7 +84,8 @@ class Term(NamedTuple):
 
 
 class Points(NamedTuple):
-    """A sidecar record with points of the sparse index, encoded by `SparseIndex.encode`."""
+    """A record of a segment's `.raft` file that has points of its sparse index, encoded by
+    `SparseIndex.encode`."""
 
     columns: bytes
 
@@ -129,12 +130,14 @@ Record = Start | ZeroEntry | Term | Points | Truncate | Seal | Aborted | Times
 
 
 def salt_of(base: int) -> int:
-    """Return the initial CRC value for the sidecar records of the segment at this base offset."""
+    """Return the initial CRC value for the records in the `.raft` file of the segment at this base
+    offset. It keeps another segment's records from passing as this one's."""
     return int(crc32c(base.to_bytes(8, "little")))
 
 
 def encode(record: Record, salt: int) -> bytes:
-    """Encode one sidecar record, preceded by its salted CRC, its length and its kind."""
+    """Encode one record of a segment's `.raft` file, preceded by its CRC (which starts from
+    `salt`), its length and its kind."""
     kind, body = _body(record)
     crc = crc32c(body, crc32c(_FRAME.pack(0, len(body), kind)[4:], salt))
     return _FRAME.pack(crc, len(body), kind) + body

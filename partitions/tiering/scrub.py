@@ -135,7 +135,8 @@ class RemoteScrub:
         self._recheck_us = self._after(self._recheck_intervals.next())
 
     async def _scrub(self) -> bool:
-        """Verify the checksums of the next segment, and return whether the scrub has more to do."""
+        """Read the next remote segment and verify its checksums. Return whether more segments are
+        to be read in this round."""
         named, reactor = self._replica.log.tier.segments, self._around.reactor
         if not (named and self._reads()) or reactor.now_us() < self._scrub_us:
             return False

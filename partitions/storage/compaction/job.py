@@ -52,7 +52,8 @@ class CompactedSegment(NamedTuple):
     """
 
     name: str
-    """The file is `<base offset>.<generation>.log` in the partition's directory."""
+    """This is the file's name in the partition's directory: `<base offset>.<generation>.log`, where
+    the generation is a unique number of the compaction that wrote it."""
     base: int
     end: int
     """The next file begins at this offset, which is at most `config.SPAN_MAX` above `base`."""

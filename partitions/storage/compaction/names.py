@@ -14,8 +14,9 @@ _ANY_NAME = re.compile(r"\d{20}\.(\d+)(\.\d+)?\.(log|index)")
 
 
 def compacted_name(base: int, generation: int | str) -> str:
-    """Return `<base offset>.<generation>.log`. The generation numbers the compaction; for
-    intermediate files, it also has the number of the round."""
+    """Return the name of a compacted file, `<base offset>.<generation>.log`. The generation is a
+    unique number of the compaction that writes it. If that takes several rounds, the earlier
+    rounds' files have `<number>.<round>` there."""
     return f"{segment_name(base)}.{generation}.log"
 
 

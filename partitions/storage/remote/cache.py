@@ -1,7 +1,8 @@
-"""The pieces of remote segments that are requested or were read lately, within a limit of bytes.
+"""Caches the data of remote segments that is being fetched or was read lately, within a limit of
+bytes.
 
-A piece is a segment's index or one chunk of its batches. Objects never change, so no piece ever
-becomes wrong.
+The unit is a *piece*: a segment's index, or one chunk of its batches. Objects never change, so no
+piece ever becomes stale.
 """
 
 from __future__ import annotations
@@ -65,7 +66,7 @@ class CachedPiece(AwaitedRange):
 
     @property
     def is_there(self) -> bool:
-        """Whether the piece's content has arrived from the object store."""
+        """Whether this chunk or index has arrived from the object store."""
         return self.data is not None or self.index is not None
 
 
@@ -84,8 +85,8 @@ class PieceCache(Eviction[CachedPiece]):
         return piece
 
     def use(self, piece: CachedPiece, now_us: int, *, to_end: bool = False) -> None:
-        """Mark a piece as recently used. Once it was read `to_end`, it is among the first to be
-        evicted."""
+        """Mark a cached chunk or index as recently used. If it was read to its end (`to_end`), it
+        is among the first to be evicted."""
         self._use(piece, now_us, is_spent=to_end)
 
     def give_up(self, folder: str) -> None:
@@ -96,16 +97,16 @@ class PieceCache(Eviction[CachedPiece]):
             self._spent[piece] = None
 
     def give_up_unused(self, before_us: int, is_read: Callable[[str], bool]) -> None:
-        """Make the pieces that were last used before `before_us` the first to be evicted, except
-        those of partitions that are being read."""
+        """Make the chunks and indexes that were last used before `before_us` the first to be
+        evicted, except those of partitions that are being read."""
         for piece in list(takewhile(lambda each: each.asked_us < before_us, self._unread)):
             if not is_read(piece.segment.prefix):
                 del self._unread[piece]
                 self._spent[piece] = None
 
     def expire(self, before_us: int) -> None:
-        """Evict the pieces that were last used before `before_us`, unless an operation holds
-        them."""
+        """Evict the chunks and indexes that were last used before `before_us`, unless a waiting
+        read needs them."""
         for pieces in (self._spent, self._unread):
             for piece in list(takewhile(lambda each: each.asked_us < before_us, pieces)):
                 if not piece.holders:

@@ -112,12 +112,14 @@ class ManifestPage(NamedTuple):
 
 
 def head_key(prefix: str, term: int, number: int) -> str:
-    """Return the key of a manifest's head. These keys sort by term and then by number."""
+    """Return the key of a manifest's root object (its head) in the partition's folder `prefix`.
+    These keys sort by term and then by number."""
     return f"{prefix}/{HEADS}{term:010d}-{number:020d}"
 
 
 def parse_head(key: str) -> Head | None:
-    """Return the term and number in the key of a manifest's head; None for any other key."""
+    """Return the term and number in the key of a manifest's root object (its head); None for any
+    other key."""
     found = _HEAD.fullmatch(key.rpartition("/")[2])
     return None if found is None else (int(found[1]), int(found[2]))
 

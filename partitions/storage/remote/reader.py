@@ -129,7 +129,8 @@ class RemoteWouldBlock(WouldBlock):
 
 
 class RemoteReader:
-    """Fetches and caches pieces of remote segments, for all partitions of a broker."""
+    """Fetches chunks and indexes of remote segments from the object store, and caches them, for all
+    partitions of a broker."""
 
     def __init__(
         self,
@@ -152,9 +153,11 @@ class RemoteReader:
         self.streams = RemoteStreams(reactor, lambda: self.limits.cache_bytes, self._cache.give_up)
         self._queue: OrderedDict[CachedPiece, None] = OrderedDict()
         self._failed: dict[CachedPiece, int] = {}
-        """This maps each failed piece to the time from which it may be requested again."""
+        """This maps each chunk or index whose download has failed to the time from which it may be
+        requested again."""
         self._failures: OrderedDict[tuple[RemoteSegment, int], int] = OrderedDict()
-        """This counts the consecutive failures of the pieces that have failed most recently."""
+        """This counts the consecutive failed downloads of each (segment, chunk number), for those
+        that have failed most recently."""
         self._waits = Waits(
             reactor,
             budget,
@@ -169,7 +172,7 @@ class RemoteReader:
 
     @property
     def size_bytes(self) -> int:
-        """The bytes of cached pieces, including those that are being fetched."""
+        """The bytes of remote segments in the cache, including those that are being fetched."""
         return self._cache.size
 
     @property

@@ -24,8 +24,8 @@ PAGE_BYTES_MAX = 32 * 1024
 _MAGIC = b"QRems\x00\x00\x01"
 _FRAME = Struct("<8sI")
 _HEAD = Struct("<HQqq")
-"""A page's head has the length of the prefix, the sum of its segments' sizes, and their largest
-`max_timestamp` and `latest_ms`."""
+"""This is the header of an encoded page of remote segments. It has the length of their keys'
+prefix, the sum of their sizes, and their largest `max_timestamp` and `latest_ms`."""
 _ROW = Struct("<QQIQIqqII")
 _KEY = re.compile(r"(.+)/(\d{20})-(\d{20})-(\d{1,10})-(\d{1,20})\.([a-z]+)", re.ASCII)
 

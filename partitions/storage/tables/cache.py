@@ -1,4 +1,5 @@
-"""Caches the decoded indexes and sidecar pages of all logs of a broker, within a limit of bytes."""
+"""Caches the decoded indexes of compacted files, and the decoded parts of segments' `.raft` files,
+for all logs of a broker and within a limit of bytes."""
 
 from __future__ import annotations
 

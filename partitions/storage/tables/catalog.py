@@ -46,12 +46,14 @@ ROWS_MAX = threshold(64, tiny=(3,))
 """One sync job adds at most this many sealed segments to `log.catalog`, since each of them keeps a
 file open meanwhile."""
 SLACK_BYTES = threshold(16 * 1024, tiny=(0,))
-"""The catalog is rewritten when it exceeds twice the size of its useful rows by this many bytes."""
+"""`log.catalog` is rewritten without its obsolete entries when it is this many bytes larger than
+twice the size of its valid ones."""
 _MAGIC = b"QCatl\x00\x00\x01"
 _FRAME = Struct("<8sII")
 _HEAD = Struct("<QQIq?I")
-"""A row's head has the segment's base offset, the log's identity, the first batch's timestamp,
-whether true timestamps are saved, and the length of the pages."""
+"""This is the header of a segment's entry in `log.catalog`. It has the segment's base offset, the
+log's identity, the first batch's timestamp, `Segment.times_saved`, and the length of the summaries
+that follow."""
 _NO_SPACE = (errno.ENOSPC, errno.EDQUOT, errno.EMFILE, errno.ENFILE)
 Birth = tuple[int, int]
 
@@ -76,7 +78,8 @@ class CatalogRow(NamedTuple):
 
 
 def encode_row(row: CatalogRow) -> bytes:
-    """Encode a catalog row, preceded by magic bytes, its CRC and its length."""
+    """Encode a segment's entry in `log.catalog`, preceded by magic bytes, its CRC and its
+    length."""
     start, salt = row.start, sidecar.salt_of(row.start.base)
     records: list[Record] = [start, *row.terms, *row.kept, *([row.seal] if row.seal else [])]
     head = _HEAD.pack(
@@ -87,7 +90,8 @@ def encode_row(row: CatalogRow) -> bytes:
 
 
 def decode_row(frame: bytes) -> CatalogRow:
-    """Decode a catalog row whose checksum `frames` has verified."""
+    """Decode a segment's entry in `log.catalog`. It must come from `frames`, which verifies its
+    checksum."""
     base, _, _, first_timestamp, times_saved, size = _HEAD.unpack_from(frame, _FRAME.size)
     at = _FRAME.size + _HEAD.size
     start, *records = [each for _, each in sidecar.decode(frame, sidecar.salt_of(base), at + size)]
@@ -181,8 +185,12 @@ class Catalog:
     def job(
         self, segments: Sequence[Segment], runs: TermRuns, touch: Callable[[str], object]
     ) -> Callable[[], None] | None:
-        """Return a function that updates the catalog, or None if nothing is due. The sync job must
-        call it only after it has synced the files that were passed to `touch`."""
+        """Return a function that writes the pending changes to `log.catalog`, or None if there are
+        none.
+
+        `touch` is called with each `.raft` file that gets a new summary. The log's sync job must
+        sync those files before it calls the function.
+        """
         rows = []
         for segment in self._due(segments[-1]):
             if segment.described < segment.side_size and not segment.tables.is_resident:

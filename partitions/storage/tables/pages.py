@@ -83,8 +83,8 @@ class SidecarPage(NamedTuple):
 
 
 class PageContents:
-    """The index points, entries without offsets, and aborted transactions that were decoded from
-    consecutive records of a sidecar."""
+    """The index points, Raft entries without offsets, and aborted transactions that were decoded
+    from consecutive records of a segment's `.raft` file."""
 
     __slots__ = ("aborted", "first_index", "has_gaps", "points", "zeros")
 

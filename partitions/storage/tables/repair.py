@@ -104,7 +104,8 @@ class _SidecarRepair:
         self._log = log
         self._segment = segment
         self._patches: list[tuple[int, bytes]] = []
-        """Each patch is a position in the sidecar, and the bytes to write there."""
+        """Each patch is a byte position in the segment's `.raft` file, and the bytes to write
+        there."""
         tables = segment.tables
         self._version = tables.version
         self._checksum = tables.checksum

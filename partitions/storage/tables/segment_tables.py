@@ -119,8 +119,8 @@ class SegmentTables:
         return len(self.fresh.points) - self.points_saved
 
     def take_points(self) -> sidecar.Points:
-        """Return the unsaved index points as a record, which the caller must write to the sidecar
-        next."""
+        """Return the index points that are not in the segment's `.raft` file yet, as a record that
+        the caller must append to it next."""
         record = sidecar.Points(self.fresh.points.encode(self.points_saved))
         self.points_saved = len(self.fresh.points)
         return record
@@ -288,7 +288,7 @@ class SegmentTables:
 
     @property
     def checksum(self) -> int:
-        """The sum of `checksum_of` over all records of the sidecar."""
+        """The sum of `checksum_of` over all records of the segment's `.raft` file."""
         return (sum(page.checksum for page in self._pages()) + self._checksum) & CHECKSUM_MASK
 
     @property
