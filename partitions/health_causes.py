@@ -50,8 +50,8 @@ DEGRADATIONS = frozenset(
 """A warning with one of these causes makes the cluster's health `degraded`. Causes that are neither
 here nor in `OUTAGES` do not change the health."""
 OF_LAYOUT = frozenset({HealthCause.DISK_FILLING, HealthCause.TWO_REPLICAS})
-"""Warnings with these causes reveal only what DESCRIBE on the cluster shows anyway, so that
-permission is enough to read them."""
+"""Any user with DESCRIBE permission on the cluster may read the health warnings with these causes,
+because they reveal only what that permission shows anyway."""
 
 
 class HealthWarning(NamedTuple):

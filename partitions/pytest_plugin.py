@@ -68,8 +68,8 @@ def pytest_addoption(parser: pytest.Parser, pluginmanager: pytest.PytestPluginMa
 
 
 def _testbroker() -> ModuleType:
-    """Return the module `testbroker`. If the tested project has imported ours already, return that
-    same module object."""
+    """Import and return the module `testbroker`. If the project under test has already imported it
+    as `partitions.testbroker`, reuse that module instead of loading a second copy."""
     imported = sys.modules.get("partitions.testbroker")
     if imported and Path(imported.__file__ or "").parent == Path(__file__).parent:
         return imported
@@ -251,7 +251,9 @@ class Faults:
             report.sections.append(("Faults of the Kafka brokers", "\n".join(story)))
 
     def _finish(self, item: pytest.Item, story: list[str], *, has_passed: bool) -> None:
-        """End the faults, add them to `story`, and check that they have reached the test."""
+        """Heal the test's cluster, and append a description of the injected faults to `story`. A
+        test that has passed is failed if it had faults but sent no request to the cluster, and gets
+        a warning if a fault never occurred."""
         from shlex import quote
 
         brokers = self.brokers[item]

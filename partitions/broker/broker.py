@@ -99,7 +99,8 @@ if TYPE_CHECKING:
 
 
 class Peers(Transport, Protocol):
-    """The host's connections to other brokers."""
+    """The connections to other brokers, which the process or simulation that runs this broker
+    provides."""
 
     identities: Identities
 
@@ -108,7 +109,8 @@ class Peers(Transport, Protocol):
 
 
 class Fail(Protocol):
-    """The host's callback that ends the broker's process after a fatal error."""
+    """A callback that ends the broker after a fatal error. The process or simulation that runs the
+    broker provides it."""
 
     def __call__(self, reason: str, cause: Exception | None = None) -> None:
         """End the process because of `reason`. `cause` is an unexpected exception, which is logged
@@ -276,8 +278,8 @@ class Broker:
             engine=engine, rpc=rpc, manager=manager, image=self._image, leader=notices.table.leader
         )
         self.certificates: Callable[[], list[CertificateExpiry]] = list
-        """The host sets this to a function that returns when the certificates of the broker's TLS
-        ports expire."""
+        """The process that runs the broker sets this to a function that returns when the
+        certificates of the broker's TLS ports expire."""
         self._recover(fs, properties, recovered)
 
     def _make_services(self, budget_bytes: int) -> BrokerServices:
@@ -389,10 +391,11 @@ class Broker:
             self._check_stranded_later()
 
     def when_ready(self, callback: Callable[[], None]) -> None:
-        """Call back when the image has this process's registration, unfenced.
+        """Call `callback` once this broker's copy of the cluster metadata shows it as registered
+        and unfenced, in its current run.
 
-        Before that the image may be outdated: clients would get errors for existing topics, or old
-        leaders.
+        Before that the metadata may be outdated: clients would get errors for existing topics, or
+        old leaders.
         """
         self._when_ready.append(callback)
         self._look_if_ready()
@@ -414,7 +417,8 @@ class Broker:
 
     @property
     def registered(self) -> bool:
-        """Does the image have this process's registration, unfenced?"""
+        """Whether this broker's copy of the cluster metadata has caught up since its start, and
+        shows the broker as registered and unfenced."""
         mine = self.metadata.image.brokers.get(self.me.node)
         return self.control.has_caught_up() and mine is not None and not mine.fenced
 
@@ -551,7 +555,7 @@ class Broker:
 
     @property
     def receive(self) -> Callable[[ReplicaId, memoryview], None]:
-        """The function to which the host passes each frame from another broker. It raises PeerFault
+        """The function that handles each frame received from another broker. It raises PeerFault
         for an invalid frame."""
         return self.engine.receive
 

@@ -98,10 +98,12 @@ class ControllerAccess:
         on_done: Callable[[ControllerReply], None],
         due_us: int | None = None,
     ) -> None:
-        """Forward the call, and answer when this broker's image has the decision.
+        """Forward an admin operation to the controller, and call `on_done` once this broker's copy
+        of the metadata reflects the result.
 
-        For new partitions it waits until every live broker knows their leaders, or until `due_us`:
-        clients use a new topic at once, through any broker, and not all of them retry.
+        If the operation creates partitions, also wait until every live broker knows their leaders,
+        or until `due_us`: clients use a new topic at once, through any broker, and not all of them
+        retry.
         """
 
         def answered(answer: RpcAnswer) -> None:

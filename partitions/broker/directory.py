@@ -43,7 +43,8 @@ STALE_DIRECTORY_CURE = (
     "docs/operate/recovery.md"
 )
 OnPeers = Callable[[Mapping[int, str]], None]
-"""The host's callback for changed peers gets the peer address of each broker, by id."""
+"""A callback of this type runs when brokers' addresses change. It gets the address of each broker's
+inter-broker listener, by broker id."""
 
 
 class PeerAddresses:
@@ -69,9 +70,10 @@ class PeerAddresses:
         self._voters = {voter.node: join(voter.host, voter.port) for voter in settings.voters}
         self._configured = {normal(each) for each in (*self._bootstrap, *self._voters.values())}
         self._former = read_addresses(fs, FORMER_NAME)
-        """These addresses are in the settings, but the brokers that had registered with them have
-        moved. Any other difference from a registration may just be a second name of the same
-        machine."""
+        """These are brokers' former addresses, by broker id: each is still in this broker's
+        settings, and its broker had registered with it before it moved. Only such addresses are
+        known to be outdated. Any other mismatch between settings and a registration may just be a
+        second name of the same machine."""
 
     def to_search(self) -> list[str]:
         """Return the addresses from the settings to try while no peer is connected, since all peers

@@ -1,11 +1,13 @@
-"""Marks the data directory, so that releases without the cluster's feature level refuse it.
+"""Writes a format version into the data directory, so that releases too old for the cluster's
+feature level refuse to open it.
 
-Such a release would take the later formats for damage. So the marker is durable before anything of
-the level is written here. The metadata log gives the occasion: an entry or a snapshot with the
-level arrives. But this broker's metadata may lag, while leaders of partitions already use the
-level. So each broker also sends its marker to the others, ahead of all appends and snapshots.
+Such a release would mistake the newer formats for damage. So the version (the *marker*) is durable
+before anything in those formats is written here. It is raised when a metadata log entry or snapshot
+with the new level arrives. But this broker's metadata may lag, while leaders of partitions already
+use the level. So each broker also sends its marker to the others, ahead of all appends and
+snapshots.
 
-A marker stays, also if the entry that was to raise the level is never committed.
+A marker is never lowered, even if the entry that was to raise the level is never committed.
 """
 
 from __future__ import annotations
@@ -39,14 +41,15 @@ class BrokerLevelMarker:
         self._engine = engine
         self._version = properties.format_version if properties.upgraded else 0
         self.is_opening = True
-        """This is true during the broker's start, while `use` only gets levels that the directory
-        has had before."""
+        """This is true while the broker replays its logs at startup. `use` is then only called with
+        feature levels that the data directory has had before."""
         self._waiting: list[tuple[int, Callable[[], None]]] = []
         rpc.listen(TOPIC, Int(UPGRADED_VERSION), self._receive)
 
     def use(self, level: int) -> None:
-        """Return once formats of `level` may be written. Blocks for two syncs if the marker rises.
-        Raises OSError and DiskFailed, which end the process."""
+        """Raise the data directory's format version if necessary, so that the formats of feature
+        level `level` may be written. Raising it blocks for two fsyncs. Raises OSError and
+        DiskFailed, which end the process."""
         self._raise(directory_version(level))
 
     def when_usable(self, level: int, callback: Callable[[], None]) -> None:
@@ -57,8 +60,9 @@ class BrokerLevelMarker:
             self._waiting.append((level, callback))
 
     def connected(self, node: int) -> None:
-        """Send the marker to broker `node` on the connection for appends and snapshots, so that it
-        arrives before them."""
+        """Send this data directory's format version to the newly connected broker `node`. It goes
+        over the connection for Raft appends and snapshots, so that it arrives before any data in a
+        newer format."""
         if self._version:
             self._engine.send_app_frame(node, encode_notice(TOPIC, self._version), bulk=True)
 

@@ -1,8 +1,9 @@
-"""Runs retention, compaction, tiering, the scrub and the repair of indexes in the background.
+"""Runs the background jobs on partitions: retention, compaction, tiered storage, the search for
+corrupt data (the scrub), and the repair of indexes.
 
-The first two delete records for good. A broker whose image lags may not have seen that a topic's
-retention was raised, or that it is no longer compacted, so it first catches up with the controller.
-Without a controller nothing is deleted, unless the disk is nearly full.
+Retention and compaction delete records for good. A broker whose metadata lags may not have seen
+that a topic's retention was raised, or that it is no longer compacted, so it first catches up with
+the controller. Without a controller nothing is deleted, unless the disk is nearly full.
 """
 
 from __future__ import annotations
@@ -58,7 +59,8 @@ class PeriodicJob:
         self._task.run()
 
     def step(self, callback: Callable[..., object], *args: object) -> None:
-        """Run a part of the job between two runs. If it fails, the next run comes after a pause."""
+        """Call `callback(*args)` as an extra piece of the periodic job, outside its schedule. If it
+        raises an exception, the whole job runs again after a short pause."""
         if not self._task.step(callback, *args):
             self._task.after(min(PAUSE_US, self._waits_us or PAUSE_US))
 
@@ -82,7 +84,8 @@ class _AfterCatchUp:
     the wait share one further run."""
 
     def __init__(self, catch_up: CatchUp, work: Callable[[bool], None]) -> None:
-        """`work(is_current)` is also called if the controller did not respond."""
+        """`catch_up` brings this broker's metadata up to date with the controller.
+        `work(is_current)` is called afterwards, with False if the controller did not respond."""
         self._catch_up = catch_up
         self._work = work
         self._calls = 0
@@ -100,8 +103,8 @@ class _AfterCatchUp:
 
 
 class LogUpkeep:
-    """Schedules the background jobs on a broker's partitions: retention, compaction, tiering, the
-    scrub and index repairs."""
+    """Schedules the background jobs on a broker's partitions: retention, compaction, tiered
+    storage, the search for corrupt data, and index repairs."""
 
     def __init__(
         self,
@@ -160,7 +163,8 @@ class LogUpkeep:
         self._jobs = self._retention, self._compaction, self._uploads
 
     def start(self) -> None:
-        """Run the jobs now, and then periodically."""
+        """Start retention, compaction and the other background jobs on partitions, which then
+        repeat periodically."""
         for job in self._jobs:
             job.start()
         self._tables.start()
@@ -219,8 +223,9 @@ def _tiering_limits(live: LiveSettings) -> TieringLimits:
 
 
 def _forget(control: ControlPlane, topic_id: bytes) -> None:
-    """Ask the controller to forget a deleted tiered topic. The answer is ignored, since the request
-    is repeated while the image has the topic."""
+    """Ask the controller to drop a deleted topic from its list of topics with data in tiered
+    storage. The answer is ignored, since the request is repeated while the cluster metadata lists
+    the topic."""
     control.client.call(
         FORGET_REMOTE_TOPIC, [topic_id], lambda answer: None, timeout_us=CONTROLLER_US
     )

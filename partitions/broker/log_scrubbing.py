@@ -1,8 +1,10 @@
-"""The scrub: reads all replicas slowly, one after the other, to find rot that no reader meets.
+"""Slowly reads all of a broker's replicas, one after the other, to find corrupt data that no
+consumer happens to read. This is called the *scrub*.
 
-It reads through the pool of readers, so the loop does not wait, and data from the disk does not
-stay in the page cache. A damaged replica goes offline, as if a consumer had read it. The position
-is saved now and then (from feature level 6 on), so that a restart does not begin again.
+The reads run on the reader threads, so the event loop does not wait, and data from the disk does
+not stay in the page cache. A damaged replica goes offline, as if a consumer had read it. The
+scrub's position is saved now and then (from feature level 6 on), so that it resumes there after a
+restart.
 """
 
 from __future__ import annotations
@@ -28,13 +30,14 @@ log = structlog.get_logger()
 
 POSITION_NAME = "scrub.position"
 STEP_BYTES_MIN, STEP_BYTES_MAX = 32 * 1024, 1024 * 1024
-"""One step of the scrub reads between these sizes. For the rate limit, it counts as at least the
-minimum."""
+"""The background search for corrupt data reads between these numbers of bytes at a time. For its
+rate limit, each read counts as at least the minimum."""
 FIRST_PASS_MS = 600_000
-"""After a start without a saved position, the first pass begins at the latest after this time."""
+"""If no progress was saved, the first background search of all replicas for corrupt data begins at
+most this long after the broker's start."""
 RETRY_US = 1_000_000
-"""The scrub pauses this long after the broker's start, after a complete pass, and after a failed
-read."""
+"""The background search for corrupt data pauses this long after the broker's start, after it has
+read all replicas, and after a failed read."""
 SAVE_US = 10_000_000
 _MAGIC = b"QScrb\x00\x00\x01"
 _POSITION = Struct("<8sQQqq")
@@ -45,23 +48,26 @@ class Position(NamedTuple):
     restarts."""
 
     group: int = 0
-    """The scrub is reading this Raft group's replica; it goes through them by id. The value is 0
-    between two passes."""
+    """This is the id of the Raft group whose replica is being checked for corrupt data. Replicas
+    are checked in the order of these ids. The value is 0 while no check is under way."""
     offset: int = 0
     began_ms: int = 0
-    """The scrub's current or last pass began at this wall-clock time."""
+    """The current or last check of all replicas for corrupt data began at this wall-clock time."""
     finished_ms: int = 0
-    """The scrub's last complete pass ended at this wall-clock time. It is 0 if there was none."""
+    """The last complete check of all replicas for corrupt data ended at this wall-clock time. It is
+    0 if there was none."""
 
 
 def encode_position(position: Position) -> bytes:
-    """Serialize the scrub's position, with a checksum, for the file `scrub.position`."""
+    """Serialize the progress of the background search for corrupt data, with a checksum, for the
+    file `scrub.position`."""
     body = _POSITION.pack(_MAGIC, *position)
     return body + crc32c(body).to_bytes(4, "little")
 
 
 def read_position(fs: FileSystem) -> Position:
-    """Return the scrub's saved position, or the beginning if the file is missing or damaged."""
+    """Return the saved progress of the background search for corrupt data, or the starting position
+    if its file is missing or damaged."""
     with suppress(OSError), closing(fs.open(POSITION_NAME)) as file:
         data = file.pread(_POSITION.size + 4, 0)
         if len(data) > _POSITION.size:
@@ -85,29 +91,32 @@ class BrokerScrub:
         self._manager = manager
         self._started_ms = 0
         self._groups: list[int] = []
-        """These Raft groups are left in the current pass, which takes them from the end of the
-        list."""
+        """The replicas of these Raft groups have yet to be checked for corrupt data in the current
+        round. The next one is at the end of the list."""
         self._current: tuple[PartitionReplica, LogScrub] | None = None
         self._task = PeriodicTask(reactor, "scrub", self._step)
-        """This task runs the scrub's next step. It is not scheduled before `start`, nor while the
-        scrub waits for a read."""
+        """This task checks the next chunk of a log for corrupt data. It is not scheduled before
+        `start`, nor while a disk read is in flight."""
         self._saved_us = 0
         self._is_saving = False
 
     def statistics(self) -> ScrubStatistics:
-        """Return the scrub's counters and progress, for the metrics."""
+        """Return the counters and the progress of the background search for corrupt data, for the
+        metrics."""
         left = len(self._groups) + (self._current is not None) if self.position.group else 0
         finished_ms = self.position.finished_ms
         return ScrubStatistics(self.read_bytes, self.passes, self.corrupt, left, finished_ms)
 
     def start(self) -> None:
-        """Resume the scrub from its saved position."""
+        """Start the background search for corrupt data, from where it was when its progress was
+        last saved."""
         self._started_ms = self._reactor.wall_ms()
         self._list_groups()
         self._task.after(RETRY_US)
 
     def settings_changed(self) -> None:
-        """Run the next step now, because the scrub's rate or interval may have changed."""
+        """Wake the background search for corrupt data, because its configured rate or interval may
+        have changed."""
         if self._task.is_due:
             self._task.after(0)
 
@@ -141,8 +150,9 @@ class BrokerScrub:
         self._groups = sorted(groups, reverse=True)
 
     def _next(self) -> tuple[PartitionReplica, LogScrub] | None:
-        """Return the replica to read next with its scrub, or None at the end of the pass. Replicas
-        that were deleted, or are being replaced by a snapshot, are skipped."""
+        """Return the next replica to check for corrupt data, with the `LogScrub` that reads its
+        log, or None when all have been checked. Replicas that were deleted, or are being replaced
+        by a snapshot, are skipped."""
         if self._current is not None:
             replica, scrub = self._current
             if not scrub.is_over and self._manager.is_steady(replica):
@@ -182,8 +192,8 @@ class BrokerScrub:
         self._task.after(RETRY_US)
 
     def _save(self) -> None:
-        """Save the scrub's position in the background. There is no sync: if it is lost, some data
-        is only read again."""
+        """Save, in the background, how far the search for corrupt data has come. There is no fsync:
+        if the file is lost, some data is only read again."""
         if not self._is_saving and self._manager.files.tables.has_catalogs():
             self._saved_us, self._is_saving = self._reactor.now_us(), True
             saved = partial(self._saved, self.position)

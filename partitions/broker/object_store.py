@@ -30,11 +30,12 @@ from raftlog.seams import Reactor
 
 T = TypeVar("T")
 MARKER_US: Final = 60_000_000
-"""Once the cluster's marker object was seen, it is not looked up again for this long, unless an
-object is missing."""
+"""The broker confirms that a bucket is the cluster's by finding a marker object in it. It trusts
+that result for this long, unless another object turns out to be missing."""
 OpenObjectStore = Callable[[ObjectStoreUrl, LiveSettings, Reactor], ObjectStore]
-"""The host opens an object store with a function of this type. Opening neither blocks nor fails;
-only requests do. Their callbacks run on the reactor."""
+"""A function of this type opens a client for an object store; the process or simulation that runs
+the broker provides it. Opening neither blocks nor fails; only requests do. Their callbacks run on
+the event loop."""
 
 
 class _Counted:
@@ -104,8 +105,8 @@ class ClusterObjectStore:
         return self._live.optional_text(URL)
 
     def at(self, url: str) -> ObjectStore:
-        """Return the object store at `url`, without checking for the cluster's marker object.
-        Raises ValueError for an invalid URL."""
+        """Return a client for the object store at `url`, without verifying that this store is the
+        cluster's. Raises ValueError for an invalid URL."""
         if url == self._url and self._store is not None:
             return self._store
         store = _Counted(self._open_store(parse_url(url), self._live, self._reactor), self.requests)
@@ -114,25 +115,27 @@ class ClusterObjectStore:
         return store
 
     def put(self, key: str, content: Content, done: Done) -> ObjectUpload:
-        """Upload an object, once the cluster's marker object has been seen."""
+        """Upload an object, after verifying that the object store is this cluster's (it has the
+        cluster's marker object)."""
         upload = DeferredUpload(key, content, done)
         self._when_marked(upload.begin, done)
         return upload
 
     def copy(self, source: str, key: str, done: Done) -> None:
-        """Copy an object within the object store, once the cluster's marker object has been
-        seen."""
+        """Copy an object within the object store, after verifying that the store is this cluster's
+        (it has the cluster's marker object)."""
         self._when_marked(lambda store: store.copy(source, key, self._sure(done)), done)
 
     def delete(self, keys: Sequence[str], done: Done) -> None:
-        """Delete objects, once the cluster's marker object has been seen."""
+        """Delete objects, after verifying that the object store is this cluster's (it has the
+        cluster's marker object)."""
         self._when_marked(lambda store: store.delete(keys, done), done)
 
     def get(
         self, key: str, position: int, length: int, done: OnBytes, *, background: bool = False
     ) -> None:
-        """Read a range of an object. It is reported as missing only if the cluster's marker object
-        is there."""
+        """Read a range of an object. It is reported as missing only after verifying that the object
+        store is this cluster's (it has the cluster's marker object)."""
         if (store := self._present(done)) is not None:
             store.get(key, position, length, self._sure(done), background=background)
 
@@ -142,7 +145,8 @@ class ClusterObjectStore:
         self._when_marked(lambda store: store.list(folder, after, self._sure(done)), done)
 
     def folders(self, folder: str, done: OnFolders) -> None:
-        """List the folders inside `folder`, without checking for the cluster's marker object."""
+        """List the folders inside `folder`, without verifying that the object store is this
+        cluster's."""
         if (store := self._present(done)) is not None:
             store.folders(folder, done)
 

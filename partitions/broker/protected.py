@@ -12,7 +12,8 @@ from raftlog.boundary import Boundary
 
 
 def protect_state(boundary: Boundary) -> None:
-    """Name the modules whose state must never be left half changed."""
+    """Register the modules in which an unexpected exception ends the process, because it could
+    leave their state half changed."""
     boundary.deliberate(KafkaError)
     # The logs of partitions.
     boundary.protect("partitions.storage.log")

@@ -1,11 +1,13 @@
-"""Empties the metadata's or the store's replica if it was ahead of a restored cluster.
+"""Empties this broker's replica of the metadata log or of the key-value store, if the cluster was
+restored to an earlier state than the replica has.
 
-Such a replica has applied entries that its group has given up (`raftlog.core.divergence`). The
-whole broker is built on that state, so it ends, and the replica is emptied at the next start. It
-keeps its vote, and gets the log from its leader.
+Such a replica has applied entries that its Raft group has given up (`raftlog.core.divergence`). The
+whole broker is built on that state, so the process exits, and the replica is emptied at the next
+start. It keeps its vote, and gets the log from its leader.
 
 Until it has an entry of that leader, it must not campaign: the beginning of the log may name it as
-the only voter. The file `<directory>.rejoins` has the last term that does not count.
+the only voter. The file `<directory>.rejoins` holds a term, and only an entry of a later term ends
+this restriction.
 """
 
 from __future__ import annotations
@@ -22,8 +24,8 @@ from raftlog.types import MAX_TERM
 from raftlog.wal.wal import Wal
 
 START_AGAIN = "Start it again"
-"""Error messages give this advice when a restart is the cure. The simulations' operators look for
-it, and restart the broker."""
+"""Error messages contain this advice when restarting the broker solves the problem. Simulation
+tests look for the text, and then restart the broker as an operator would."""
 RESTART = (
     "this broker's volume snapshot has a later state of the {name} than the snapshots from which "
     f"the restored cluster has continued. {START_AGAIN}: it then gets the {{name}} from the other "
@@ -33,15 +35,16 @@ _SUFFIX = ".rejoins"
 
 
 def is_rewound(known: Known, group: int) -> bool:
-    """Is this group offline because it was ahead of a restored cluster?"""
+    """Return whether this broker's replica of the Raft group is offline because it has applied
+    entries that the cluster gave up when it was restored from disk snapshots."""
     return group in known and cause_of(known[group].offline) is OfflineCause.REWOUND
 
 
 def empty_rewound(fs: FileSystem, wal: Wal, known: Known) -> bool:
-    """Empty the replicas of the metadata and the key-value store that were ahead of a restored
-    cluster.
+    """Empty this broker's replicas of the metadata log and the key-value store, if they have
+    applied entries that the cluster gave up when it was restored from disk snapshots.
 
-    Return whether there was one; the write-ahead log then has to be opened again. This blocks on
+    Return whether any was emptied; the write-ahead log then has to be opened again. This blocks on
     the disk. The write-ahead log changes last, so the next start repeats an interrupted call.
     """
     groups = [group for group in STATE_DIRECTORIES if is_rewound(known, group)]
@@ -57,11 +60,11 @@ def empty_rewound(fs: FileSystem, wal: Wal, known: Known) -> bool:
 
 
 def hold_back_emptied(fs: FileSystem, engine: Engine) -> None:
-    """Keep emptied replicas from voting or campaigning until they have an entry of the present
-    leader.
+    """Keep the replicas that `empty_rewound` has wiped (after a restore of the cluster) from voting
+    or campaigning, until they have a log entry of the present leader.
 
     Call this when the Raft groups have been added, before they get any event. Raises CorruptLog if
-    a `.rejoins` file is damaged.
+    a `.rejoins` file, which records the wipe, is damaged.
     """
     for group, name in STATE_DIRECTORIES.items():
         if group in engine.groups and fs.exists(name + _SUFFIX):

@@ -1,10 +1,12 @@
-"""Tells whether schemas belong to a topic, by the records of the schema registry's own topic.
+"""Checks whether schemas are registered for a topic, by reading the topic in which the schema
+registry stores its data.
+
+The leader of the registry's topic answers, so no instance of the registry has to run. It reads that
+topic when it is first asked, a little at a time. Before each answer it confirms its leadership with
+a majority, and reads up to the end: so it knows every schema that the registry has acknowledged.
+Brokers ask it with this call:
 
     look_up_schemas  [topic, [[field, strategy, schema], ...]]  ->  [belongs, ...]
-
-The leader of that topic answers, so no instance of the registry has to run. It reads the topic when
-it is first asked, a slice at a time. Before each answer a majority confirms that it leads, and it
-reads up to the end: so it knows every schema that an instance has acknowledged.
 """
 
 from __future__ import annotations
@@ -167,8 +169,9 @@ class _Reading:
         self._has_failed = False
 
     def may_go_on(self, replica: Replica) -> bool:
-        """Return whether this reading can continue on `replica`. It cannot after a failure or a
-        change of leadership, or if compaction may have removed tombstones that it has not read."""
+        """Return whether reading the schema registry's topic can continue on `replica`, rather than
+        start over. It cannot after a failure or a change of leadership, or if compaction may have
+        removed tombstones that were not read yet."""
         is_same = replica is self._replica and replica.leader_epoch == self._epoch
         patience_us = replica.config.delete_retention_ms * 1000 // 2
         is_recent = self._reactor.now_us() - self._read_us <= patience_us

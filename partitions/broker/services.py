@@ -150,7 +150,8 @@ class PartitionAccess:
         return self._refuses(replica.node) and not self._reachability.fell_silent(replica)
 
     def _tell_leaders(self) -> None:
-        """Notify watchers once per pass: thousands of leaders change when a broker fails."""
+        """Schedule the callbacks that wait for a change of partition leaders. They run once per
+        iteration of the event loop, because thousands of leaders change when a broker fails."""
         if not self._leaders_changed:
             self._leaders_changed = True
             self._reactor.call_soon(self._wake_watchers)
@@ -230,8 +231,9 @@ class ConfigAccess:
         is_trial: bool,
         is_forced: bool,
     ) -> None:
-        """Make this cluster the owner of the object store, as `Ownership.take_over` does, and pass
-        the result to `done`."""
+        """Make this cluster the owner of the tiered storage bucket, in place of another cluster,
+        and pass the result to `done`. `is_trial` requests a dry run, and `is_forced` proceeds even
+        if the other owner seems to be running."""
         work = self._tiering.ownership.take_over(is_trial=is_trial, is_forced=is_forced)
         run(work, done, ObjectStoreError)
 
@@ -321,7 +323,8 @@ class _Base(TypedDict):
 
 
 class _ForGroups(_Base):
-    """The fields of `GroupServices`, which every kind of group has."""
+    """The fields of `GroupServices` that the request handlers of consumer, share and streams groups
+    have in common."""
 
     groups: GroupCoordinators
     catch_up: CatchUp

@@ -24,10 +24,12 @@ def ask_to_stop(
     query: str,
     on_done: Callable[[list[StopRisk]], None],
 ) -> None:
-    """Call `on_done` with the risks of stopping this broker now.
+    """Call `on_done` with the partitions and quorums that could become unwritable if this broker
+    stopped now. `query` is the query string of the HTTP request.
 
-    A ticket in the query also requests the controller's reservation for stopping, and a refusal is
-    added to the risks. Raises ValueError for a malformed query.
+    With `reserve=`, the query also asks the controller to reserve the stop, so that two brokers do
+    not stop at once. A refusal is reported as one more risk. Raises ValueError for a malformed
+    query.
     """
     nodes, ticket = stopping.nodes_of(broker.me.node, query), stopping.ticket_of(query)
     machine = stopping.nodes_of(broker.me.node, query, [stopping.WORKER])

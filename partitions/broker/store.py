@@ -1,10 +1,10 @@
-"""Runs this broker's copy of the embedded key-value store, a Raft group whose voters follow the
-metadata quorum's.
+"""Runs this broker's replica of the embedded key-value store, a Raft group with the same voters as
+the metadata quorum.
 
-A broker creates its copy as an initial voter (`initial_voters_of`), or when the store's leader
-invites it (`store_members`). It never deletes it: a replica id stands for its log and votes. So an
-empty store can only be elected by initial voters that never had a copy, and there is only ever one
-set of initial voters.
+A broker creates its replica if it is an initial voter (`initial_voters_of`), or when the store's
+leader invites it (`store_members`). It never deletes the replica, because the others rely on its
+log and votes. So only initial voters that never had a replica can elect a leader with an empty
+store, and there is only ever one set of initial voters.
 """
 
 from __future__ import annotations
@@ -114,7 +114,9 @@ class BrokerStore:
         )
 
     def start(self) -> None:
-        """Bootstrap the store, now or when the image allows it."""
+        """Create this broker's replica of the embedded key-value store if it is one of the initial
+        voters, now or once the cluster metadata says so. Also carry out a requested reset of the
+        store's root password."""
         if self.member is not None and self.is_open:
             from partitions.broker.store_root import reset_root_if_asked
 

@@ -1,14 +1,16 @@
 """Keeps the voters of the brokers' key-value store the same as those of the metadata quorum.
 
-The store's leader compares them after every election and every change of the image, so it does not
-matter why they differ. Other brokers with a listener for the store are its learners. Brokers of
-earlier releases can open a copy only as initial voters, so no member changes below the feature
-level STORE_MEMBERS.
+The store's leader compares the two sets after every election and every change of the cluster
+metadata, so it does not matter why they differ. Other brokers with a listener for the store are its
+learners. Brokers of earlier releases can only join as initial voters, so the members do not change
+below the feature level STORE_MEMBERS.
+
+The leader invites a broker with this call, and the broker creates its replica if it has none:
 
     store_invite  [whether it is to vote, the first members]  ->  whether it takes part
 
-An invited broker creates its copy, if it has none. The first members are those that the leader's
-log starts with; none if it starts with a snapshot, which has them.
+The first members are those that the leader's log starts with. None are sent if it starts with a
+snapshot, which has them.
 """
 
 from __future__ import annotations
@@ -39,8 +41,8 @@ TIMEOUT_US: Final = 2_000_000
 RETRY_US: Final = 500_000
 
 _Invitation = tuple[ReplicaId, int, bool]
-"""An invitation names a broker, its epoch (since it may have other settings after a restart), and
-whether it is to vote."""
+"""Identifies an invitation to join the key-value store's Raft group: the invited broker, its broker
+epoch (since it may have other settings after a restart), and whether it is to vote."""
 
 
 class FollowedVoters:
@@ -55,8 +57,8 @@ class FollowedVoters:
         metadata: MetadataReplica,
         is_current: Callable[[], bool],
     ) -> None:
-        """`is_current()` tells whether the image includes everything that was committed before this
-        process started."""
+        """`is_current()` tells whether this broker's copy of the cluster metadata includes
+        everything that was committed before this process started."""
         self._reactor = reactor
         self._rpc = rpc
         self._replica = replica

@@ -1,8 +1,9 @@
-"""Resets the lost password of the store's root, for whoever can write a broker's directory.
+"""Resets the lost password of the embedded key-value store's root user. Anyone who can write to a
+broker's data directory can request that.
 
-`quorate meta user reset-root` leaves a hash in a file. The broker writes it to the store when it
-starts, as a member, which needs no permissions. The file is removed first, so that no later start
-can undo a newer password.
+`quorate meta user reset-root` leaves the new password's hash in a file there. When the broker
+starts, it writes the hash to the store, for which a member needs no permissions. The file is
+removed first, so that no later start can undo a newer password.
 """
 
 from __future__ import annotations

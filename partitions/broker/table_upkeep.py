@@ -1,9 +1,8 @@
-"""Maintains the files that are derived from segments: it rebuilds damaged indexes, and completes
-catalogs.
+"""Rebuilds damaged segment indexes, and completes each log's catalog (a file with a summary row for
+each closed segment).
 
-A log's catalog, which has a row for each sealed segment, is written when the log is synced. An idle
-log is never synced, so a sync is requested if sealed segments have no row: after an upgrade, or
-when the catalog was lost.
+A catalog is written when its log is synced. An idle log is never synced, so a sync is requested if
+closed segments have no row: after an upgrade, or when the catalog was lost.
 """
 
 from __future__ import annotations
@@ -26,14 +25,16 @@ log = structlog.get_logger()
 
 CHECK_US = threshold(10_000_000, tiny=(1_000_000,))
 BUSY_CHECK_US = 1_000_000
-"""While some catalogs are incomplete, they are checked at this shorter interval."""
+"""Each log has a catalog file that summarizes its closed segments. While some catalogs lack
+segments, they are checked at this interval instead of `CHECK_US`."""
 LOGS_MAX = threshold(16, tiny=(3,))
-"""One check requests a sync of at most this many logs, to complete their catalogs."""
+"""One periodic check requests a sync of at most this many logs. The sync adds missing segments to
+the log's catalog, the file that summarizes its closed segments."""
 
 
 class TableUpkeep:
-    """Rebuilds damaged indexes, one at a time on a thread, and completes the catalogs of idle
-    logs."""
+    """Rebuilds damaged segment indexes, one at a time on a thread. It also has idle logs synced if
+    their catalog (the file that summarizes closed segments) is incomplete."""
 
     def __init__(self, reactor: Reactor, manager: ReplicaManager) -> None:
         self._reactor = reactor

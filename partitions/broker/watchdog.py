@@ -23,9 +23,9 @@ STUCK_CHECKS = 2
 """The engine counts as stuck after this many checks without progress. One is too few, because in a
 late loop the check may run just before the engine."""
 END_CHECKS = 3
-"""The watchdog ends the process after this many checks without progress, 3 s by default. A stuck
-engine stops answering reads long before: a leader needs recent contact to a majority, or has to
-confirm its leadership."""
+"""The watchdog ends the process after this many checks in which the Raft engine has made no
+progress, 3 s by default. Waiting that long is safe: a stuck leader stops answering reads much
+earlier, because it needs recent contact with a majority, or has to confirm its leadership."""
 
 
 class Watchdog:

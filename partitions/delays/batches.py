@@ -31,7 +31,9 @@ from partitions.records.validation import set_append_time, write_crc
 from raftlog.types import Buffer
 
 Entry = tuple[int, int, bytes]
-"""An index entry is a record's due time in ms, its offset, and its origin followed by its body."""
+"""An entry of a delay topic's index is a record's due time in ms, its offset, and its bytes. The
+bytes are the codec and base offset of its original batch, followed by its encoded key, value and
+headers."""
 ORIGIN_BYTES: Final = 9
 """A record's origin is the codec (1 byte) and the base offset (8 bytes) of its original batch."""
 
@@ -172,10 +174,11 @@ def _write_record(data: bytearray, number: int, body: Buffer) -> None:
 def _due_ms(
     data: bytes, at: int, now_ms: int, served_ms: int = _NO_TIME, is_stored: bool = False
 ) -> int:
-    """Return the due time of the record whose body starts at `at`, or -1 if it has none.
+    """Return when a delayed record is to be delivered according to its headers, or -1 if they do
+    not say. The record's key starts at position `at` of `data`.
 
-    This is a fast version of `times.due_ms` that parses only the two delay headers. A `deliver-at`
-    up to `served_ms` is ignored.
+    This is a fast version of `times.due_ms` that parses only the headers `deliver-at` and
+    `deliver-after`. A `deliver-at` time up to `served_ms` is ignored.
     """
     # Skip the key and the value. As in `records.scan`, short lengths are read without a call: in a
     # zigzag varint, bit 0x80 means that more bytes follow, and bit 0x01 is the sign.

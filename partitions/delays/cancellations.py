@@ -24,17 +24,19 @@ from raftlog.thresholds import threshold
 CANCELLED_MAX: Final = 250_000
 """A partition can have at most this many cancelled records that are not due yet."""
 FORMER_CANCELLED_MAX: Final = 10_000
-"""Below feature level 9 this lower limit applies, because one control entry has all
-cancellations."""
+"""Below feature level 9, a partition can have at most this many cancelled records that are not due
+yet, because a single log entry has to hold them all."""
 PASSED_MAX: Final = 1000
 """This many cancellations are remembered past their due time, so that a repeated request gets the
 same response."""
 TIER_FACTOR = threshold(16, tiny=(1, 2))
 _PAGE_RECORDS: Final = CANCELLED_MAX // len(control_entries.CANCELLED_PAGES) + 1
-"""Given CANCELLED_MAX, some page always has fewer than this many records that are still needed."""
+"""Cancellations are spread over several log entries (pages), and a page with this many live ones
+counts as full. With at most CANCELLED_MAX in total, some page is never full."""
 _INSERTED_MAX: Final = 256
 _PAGES_TRIED: Final = 2
-"""After this many used pages have turned out to be full, an unused page is taken."""
+"""When cancellations need a page (a log entry that stores them), this many pages in use are checked
+for free space before an unused one is taken."""
 
 
 class Cancellations:
@@ -43,15 +45,15 @@ class Cancellations:
     def __init__(self) -> None:
         self.due_by_offset: dict[int, int] = {}
         self.passed: dict[int, int] = {}
-        """This has the due times, by offset, of cancelled records that delivery or a trim has
-        recently gone past."""
+        """This has the due times, by offset, of cancelled records that delivery or the log start
+        offset has recently gone past."""
         self._keys: list[Key] = []
         self._read: dict[int, bytes] = {}
         self._done = NO_PROGRESS
 
     def follow(self, committed: Mapping[int, bytes], done: DeliveryProgress) -> None:
-        """Read the control entries that have changed, and forget the cancellations that `done` has
-        gone past."""
+        """Load the cancellations from the committed log entries that have changed, and forget those
+        whose records the delivery progress `done` has passed."""
         if done != self._done:
             self._forget(done)
         for kind, entry in committed.items():
@@ -87,12 +89,15 @@ class Cancellations:
         self._done = done
 
     def _reached_by(self, done: DeliveryProgress) -> list[Key]:
-        """Return a prefix of the sorted keys that includes all that `done` has newly gone past."""
+        """Return the (due time, offset) of the cancelled records that delivery may have passed
+        since the last update, given its new progress `done`. The list may include some that it has
+        not passed."""
         cursors = [step.cursor for step in done.steps if step not in self._done.steps]
         return self._keys[: bisect_right(self._keys, max(cursors, default=FIRST_KEY))]
 
     def count(self, done: DeliveryProgress, until: Key = LAST_KEY) -> int:
-        """Count the cancelled records up to the key `until` that `done` has not gone past."""
+        """Count the cancelled records that delivery, whose progress is `done`, has yet to pass.
+        Only those up to the (due time, offset) `until` count."""
         gone = _done_among([key for key in self._reached_by(done) if key <= until], done)
         return bisect_right(self._keys, until) - len(gone)
 
@@ -121,14 +126,16 @@ def _done_among(keys: list[Key], done: DeliveryProgress) -> dict[int, int]:
 
 
 class CancellationWriter:
-    """Chooses the control entry that stores new cancellations. It lasts for one leadership."""
+    """Writes a delay topic's new cancellations to its log, and chooses which of the entries that
+    store cancellations to replace. It lasts for one leadership."""
 
     def __init__(self, committed: Mapping[int, bytes], is_needed: Callable[[int], bool]) -> None:
         """`is_needed` tells whether the cancellation of an offset still has to be stored."""
         self._entries = {kind: committed.get(kind) for kind in control_entries.CANCELLED_KINDS}
         self._is_needed = is_needed
         self._pages = list(control_entries.CANCELLED_PAGES)
-        """The kinds of the pages are ordered so that the least recently examined comes first."""
+        """These are the ids of the log entries (pages) that store cancellations. The one that was
+        least recently checked for free space comes first."""
 
     def add(self, new: Mapping[int, int], write: Callable[[int, bytes], None]) -> None:
         """Store new cancellations, given as due times by offset, by writing one control entry.

@@ -25,7 +25,9 @@ from raftlog.cbor_schema import BOOL, Bytes, Int, Items, Maybe, tuple_of
 from raftlog.untrusted_cbor import decode_stored
 
 STEP, CANCELLED, REFUSED = 1, 2, 3
-"""Feature level 8 has only these kinds of control entries, and its leaders ignore any other."""
+"""These kinds of log entries store a delay topic's delivery progress, its cancelled records, and
+those that the target topic has refused. They are the only kinds at feature level 8, whose leaders
+ignore any other."""
 CANCELLED_TIERS: Final = range(4, 7)
 CANCELLED_PAGES: Final = range(64, 128)
 CANCELLED_KINDS: Final = frozenset([CANCELLED, *CANCELLED_TIERS, *CANCELLED_PAGES])
@@ -43,21 +45,25 @@ _END_OF_BATCH: Final = -1
 
 
 class DeliveryPlan(NamedTuple):
-    """Describes the records that one delivery step sends to the target topic.
+    """Describes the due records that a delay topic's leader is about to send to the target topic
+    together.
 
-    They are the records that `after` adds to the progress, except cancelled and refused ones.
+    They are the records that the delivery progress `after` covers and the previous progress does
+    not, except cancelled and refused ones.
     """
 
     group: int
     """This is the Raft group of the target partition."""
     time_ms: int
-    """This is the leader's wall clock at planning, when all the plan's records were due."""
+    """This is the leader's wall-clock time when it chose the records to deliver. All of them were
+    due by then."""
     after: DeliveryProgress
     refused: tuple[int, ...]
-    """The target refuses the records with these offsets."""
+    """The records at these offsets of the delay topic are left out of the delivery, because the
+    target topic refuses them."""
     layout: bytes | None = None
-    """This lists the offsets in each batch (see `encode_layout`). It is None below feature level 9,
-    where a step is one batch."""
+    """This lists which offsets of the delay topic go into each batch for the target topic (see
+    `encode_layout`). It is None below feature level 9, where a delivery is always one batch."""
     is_retry: bool = False
     """If this is set, the plan retries records that the target refused earlier; `layout` lists
     them."""
@@ -69,8 +75,8 @@ class DeliveryStep(NamedTuple):
     number: int = 0
     done: DeliveryProgress = NO_PROGRESS
     plan: DeliveryPlan | None = None
-    """This delivery may or may not have reached the target. Its last batch has the sequence
-    `number`."""
+    """This describes the delivery in flight, if any, which may or may not have reached the target
+    topic. The field `number` is the sequence number of its last batch."""
 
 
 class DeliveryRefusal(NamedTuple):
@@ -84,7 +90,8 @@ class DeliveryRefusal(NamedTuple):
 
 
 def encode_step(step: DeliveryStep) -> bytes:
-    """Encode a step as the content of a STEP control entry."""
+    """Serialize a delay topic's delivery progress, and the delivery in flight, for an entry of its
+    log."""
     plan, fields, extension = step.plan, None, list[object]()
     if plan is not None:
         fields = [plan.group, plan.time_ms, encode_progress(plan.after), plan.refused]
@@ -94,7 +101,8 @@ def encode_step(step: DeliveryStep) -> bytes:
 
 
 def decode_step(data: bytes | None) -> DeliveryStep:
-    """Decode a STEP control entry. None, for a log without one, gives the initial step."""
+    """Parse the log entry that stores a delay topic's delivery progress and the delivery in flight.
+    None, for a log without such an entry, gives the state in which nothing is delivered."""
     if data is None:
         return DeliveryStep()
     items = _decoded(data)
@@ -136,12 +144,14 @@ def decode_cancelled(kind: int, data: bytes | None) -> dict[int, int]:
 
 
 def encode_kept(rows: Iterable[DeliveryRefusal]) -> bytes:
-    """Encode the rows of refused records as a control entry of one of the KEPT_PAGES."""
+    """Serialize a list of records that the target topic has refused (their descriptions, not their
+    contents), for a log entry of one of the kinds in KEPT_PAGES."""
     return zlib.compress(cbor2.dumps([list(row) for row in rows]), 1)
 
 
 def decode_kept(kind: int, data: bytes | None) -> list[DeliveryRefusal]:
-    """Return the refused records in a control entry of one of the KEPT_KINDS, or none for None."""
+    """Parse the list of records that the target topic has refused, from a log entry of one of the
+    KEPT_KINDS. None gives an empty list."""
     if data is None:
         return []
     if kind == REFUSED:

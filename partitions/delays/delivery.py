@@ -72,7 +72,8 @@ class Totals:
 
 @dataclass(slots=True)
 class Retry:
-    """Tracks a request to deliver a kept record again, which the target has refused before."""
+    """Tracks a request to retry the delivery of a delayed record that the target topic has
+    refused."""
 
     obstacle: str | None = None
     """This is None until the retry has ended. Then it is the reason for the failure, or empty if
@@ -98,11 +99,11 @@ class PartitionDelivery:
         self._targets = targets
         self._totals = totals
         self._unsent = state.step.plan
-        """This is the current plan until the target has committed its batches, and None
-        afterwards."""
+        """This describes the delivery in flight until the target topic has committed its batches,
+        and is None afterwards."""
         self._batches: dict[int, PackedBatch] | None = None
-        """These are the current plan's batches, by sequence number. None means that they are not
-        built."""
+        """These are the batches of the delivery in flight, by sequence number. None means that they
+        are not built yet."""
         self._may_have_arrived = True
         """If this is False, no call has appended any batch of the current plan, or ever will. It
         starts True, because an earlier leader may have sent the plan."""
@@ -164,8 +165,8 @@ class PartitionDelivery:
             await sleep(self._reactor, pause_us)
 
     async def _deliver_step(self) -> None:
-        """Plan and carry out one step. After a failure or a change of leader, resume the log's
-        plan."""
+        """Deliver the next set of due records to the target topic. If the log records an unfinished
+        delivery, after a failure or a change of leader, finish that one instead."""
         while self._unsent is None:
             await self._plan_step()
         plan, number = self._unsent, self.state.step.number
@@ -243,8 +244,9 @@ class PartitionDelivery:
                 await self._news.wait(min(limits_us, default=None))
 
     async def _plan_step(self) -> None:
-        """Wait for work, and commit a plan for it. Retries alternate with the records that are
-        due."""
+        """Wait until records are due or a retry is requested, and commit a log entry that says
+        which records are delivered next. Retries of refused records alternate with the records that
+        are due."""
         is_due = await self._until_work()
         target = self._targets.find(self._replica)
         await self._learn_last_sequence(target.group)
@@ -329,8 +331,8 @@ class PartitionDelivery:
         return [batch for batch in batches if len(batch.data) <= limit], reasons
 
     def _numbered(self, step: DeliveryStep, batches: list[PackedBatch]) -> DeliveryStep:
-        """Assign sequence numbers to the batches, queue them for sending, and return the full
-        step."""
+        """Assign sequence numbers to the batches for the target topic, and queue them for sending.
+        Return `step` with the last of these numbers, and with the offsets in each batch."""
         # Numbers must never repeat. Retention may have deleted all control entries, but Raft
         # indexes never restart, so the last index is a further lower bound.
         last = max(
@@ -400,9 +402,11 @@ class PartitionDelivery:
     # --- carrying a plan out
 
     async def _batches_of(self, plan: DeliveryPlan, last: int) -> dict[int, PackedBatch]:
-        """Rebuild the batches of an earlier leader's plan, by sequence number.
+        """Rebuild the batches of a delivery that an earlier leader has recorded in the log, and
+        return them by sequence number. `last` is the number of the last batch.
 
-        A trim may have deleted records since then, but the remaining batches keep their numbers.
+        Records may have been deleted from the delay topic since then, but the remaining batches
+        keep their numbers.
         """
         if plan.is_retry:
             found = await self._read_kept(_offsets_in(plan))
@@ -445,9 +449,10 @@ class PartitionDelivery:
         self._unsent = self._batches = None
 
     async def _abandon(self, number: int) -> None:
-        """Withdraw the current plan, so that its records wait again.
+        """Withdraw the delivery in flight with a log entry, so that its records count as
+        undelivered again.
 
-        The caller must be sure that no call can deliver the plan any more.
+        The caller must be sure that no earlier request can still append them to the target topic.
         """
         await self._commit(DeliveryStep(number, self.state.step.done))
         self._batches = None

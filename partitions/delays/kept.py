@@ -1,9 +1,10 @@
-"""Tracks the *kept* records: those that the target has refused, until they are retried or dropped.
+"""Tracks the delayed records that the target topic has refused. They are *kept* until an operator
+retries or drops them.
 
-Each has a *row* in one of several control entries, the *pages*, and a change rewrites only the
-pages that it concerns. A row is written before the delivery plan that skips its record. That plan
-may be lost or withdrawn, so the row only counts once the delay topic's progress has passed the
-record.
+Each is described by a *row* in one of several entries of the delay topic's log, the *pages*, and a
+change rewrites only the pages that it concerns. A row is written before the log entry that plans
+the delivery without that record. That plan may be lost or withdrawn, so the row only counts once
+delivery has gone past the record.
 """
 
 from __future__ import annotations
@@ -20,10 +21,12 @@ from raftlog.thresholds import threshold
 KEPT_MAX: Final = 1000
 """A partition that keeps this many refused records rejects Produce requests."""
 ROWS_MAX: Final = 100_000
-"""Records that were acknowledged earlier can still be refused beyond KEPT_MAX. At this number of
-refused records, delivery stops before it adds another."""
+"""Delivery stops rather than keep more than this many records that the target topic has refused.
+Produce requests are already rejected at KEPT_MAX, but records that were acknowledged before that
+can still be refused."""
 PAGE_ROWS = threshold(64, tiny=(1, 2))
-"""Pages of refused records fill evenly, in steps of this many rows."""
+"""The list of refused records is spread over several log entries (pages). A page takes this many
+new records before the emptiest page is chosen again, so that all fill evenly."""
 
 
 class KeptRecords:
@@ -31,7 +34,8 @@ class KeptRecords:
 
     def __init__(self, committed: Mapping[int, bytes], write: Callable[[int, bytes], None]) -> None:
         self.rows: dict[int, DeliveryRefusal] = {}
-        """These are the final refusals, by offset: delivery has gone past their records."""
+        """These describe the records that the target topic has refused, by offset. Only final
+        refusals are here: delivery has gone past their records."""
         self.undecided: dict[int, DeliveryRefusal] = {}
         """These refusals are not final, because delivery has not gone past their records yet."""
         self._write = write
@@ -47,8 +51,9 @@ class KeptRecords:
             self.undecided |= page
 
     def follow(self, done: DeliveryProgress, log_start: int) -> None:
-        """Make the refusals final that delivery has gone past, and forget those that a trim has
-        deleted."""
+        """Update the list of records that the target topic has refused. A refusal becomes final
+        once the delivery progress `done` has passed its record, and is forgotten once the record is
+        below `log_start`."""
         done = done.with_step(log_start, LAST_KEY)
         for row in list(self.undecided.values()):
             if done.is_done(row.due_ms, row.offset):
@@ -64,9 +69,11 @@ class KeptRecords:
         return nsmallest(count, [row for row in self.rows.values() if row.offset > after])
 
     def change(self, stored: Iterable[DeliveryRefusal] = (), removed: Iterable[int] = ()) -> None:
-        """Add or replace the rows in `stored`, and remove those of the offsets in `removed`.
+        """Change the list of records that the target topic has refused: add or replace those in
+        `stored`, and remove those with the offsets in `removed`.
 
-        KafkaError may be raised after some of the pages were already written.
+        The list spans several log entries, and KafkaError may be raised after some of them were
+        already written.
         """
         changes: dict[int, dict[int, DeliveryRefusal | None]] = {}
         former, free = self._pages[control_entries.REFUSED], self._page_with_space()
@@ -87,9 +94,10 @@ class KeptRecords:
         return min(control_entries.KEPT_PAGES, key=lambda kind: len(self._pages[kind]) // PAGE_ROWS)
 
     def _replace_former_entry(self, kind: int) -> None:
-        """Move the rows of the old REFUSED control entry to a page, and then empty that entry.
+        """Migrate the list of refused records from the old format, a single log entry of the kind
+        REFUSED, to an entry of the kind `kind`. Then empty the old entry.
 
-        Release 857b1237 stored its latest refusals there, and the entry has no space for more.
+        Release 857b1237 stored its latest refusals there, and that entry has no space for more.
         """
         former = self._pages[control_entries.REFUSED].items()
         rows = {at: row for at, row in former if self._page_of.get(at) == control_entries.REFUSED}

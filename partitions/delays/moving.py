@@ -1,11 +1,13 @@
-"""Moves records that the target has refused to the end of the log, so that retention can proceed.
+"""Moves delayed records that the target topic has refused to the end of the delay topic's log, so
+that retention can delete the old segments.
 
 The order of the steps makes a crash between any two of them harmless:
 
-1. The leader appends a copy of each record, in a batch that the index skips. A copy that no row
-   points to is never read.
-2. When the copy is committed, the leader points the record's row (see `kept`) to it.
-3. When the rows are committed, the leader trims the log.
+1. The leader appends a copy of each record, in a batch that is never indexed for delivery. Nothing
+   reads the copy yet.
+2. When the copy is committed, the leader stores its offset in the list of refused records (see
+   `kept`).
+3. When that change is committed, the leader advances the log start offset.
 """
 
 from __future__ import annotations
@@ -35,8 +37,8 @@ READ_BYTES_MAX: Final = 512 * 1024
 async def read_kept(
     reactor: Reactor, state: LeaderState, index: DueIndex, rows: Sequence[DeliveryRefusal]
 ) -> dict[int, WaitingRecord | None]:
-    """Read the refused records of the first few rows, at least one, keyed by their original
-    offsets.
+    """Read from the log the first few, and at least one, of the refused records that `rows`
+    describes. Return them by their original offsets.
 
     A value is None if the log does not have the record. This may raise KafkaError or ReadFailed.
     """
@@ -64,7 +66,8 @@ async def read_kept(
 
 
 async def move_kept(reactor: Reactor, state: LeaderState, index: DueIndex, limit: int) -> None:
-    """Copy the refused records below offset `limit` to the end of the log, and trim the log there.
+    """Copy the records below offset `limit` that the target topic has refused to the end of the
+    log, and then advance the log start offset to `limit`.
 
     After a failure, the next retention check starts over.
     """

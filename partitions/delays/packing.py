@@ -71,10 +71,11 @@ def _pack_or_halve(records: Sequence[WaitingRecord], bytes_max: int) -> list[Pac
 def whole_batches(
     records: list[WaitingRecord], batches_max: int, *, has_more: bool
 ) -> list[WaitingRecord]:
-    """Return the records of at most `batches_max` original batches.
+    """Return the first of the due `records`, as far as they came from at most `batches_max`
+    producer batches.
 
-    With `has_more`, the last batch may be incomplete, so it is left for the next step unless it is
-    the only one.
+    `has_more` means that further records are due, so the last batch may be incomplete. It is then
+    left for the next delivery, unless it is the only one.
     """
     sizes = [len(list(group)) for _, group in groupby(records, _origin_of)]
     count = max(1, len(sizes) - 1) if has_more else len(sizes)

@@ -27,30 +27,34 @@ UNBOUNDED: Final = 2**63 - 1
 FIRST_KEY: Final[Key] = (-1, -1)
 LAST_KEY: Final[Key] = (UNBOUNDED, UNBOUNDED)
 STEPS_MAX: Final = 16
-"""When the progress has this many steps, the records below the last horizon are delivered before
-any newer one, so that it stops growing."""
+"""This limits the number of `ProgressStep`s that describe which records are delivered. Records that
+arrive out of due order add steps. At the limit, the due records at the offsets already covered are
+delivered before any newer one."""
 STORED_STEPS_MAX: Final = 2 * STEPS_MAX
-"""Stored progress may have more steps, because the copy of a delay topic also has one for the start
-of the original's log."""
+"""Stored delivery progress may have up to this many `ProgressStep`s. That exceeds STEPS_MAX because
+a restored or mirrored delay topic has an extra step for the original's log start offset."""
 _VERSION: Final = b"\x01"
 _STEP: Final = Struct(">qqq")
 
 
 class ProgressStep(NamedTuple):
-    """The records below the offset `horizon` are done up to the key `cursor`, inclusive."""
+    """States that delivery has gone past every record whose offset is below `horizon`, and whose
+    (due time, offset) is at most `cursor`."""
 
     horizon: int
     cursor: Key
 
 
 class DeliveryProgress(NamedTuple):
-    """Describes which records delivery has gone past: those that any of the steps covers."""
+    """Describes which records of a delay topic's partition delivery has gone past (delivered,
+    cancelled or refused). A record is among them if any of the `ProgressStep`s in `steps` covers
+    it."""
 
     steps: tuple[ProgressStep, ...] = ()
 
     @property
     def horizon(self) -> int:
-        """Return the offset from which on no record is done."""
+        """Return the offset from which on delivery has not gone past any record."""
         return self.steps[-1].horizon if self.steps else 0
 
     def done_below(self, key: Key) -> int:
@@ -67,10 +71,10 @@ class DeliveryProgress(NamedTuple):
         return offset < self.done_below((due_ms, offset))
 
     def with_step(self, horizon: int, cursor: Key) -> DeliveryProgress:
-        """Return the progress in which records below `horizon` are also done up to the key
-        `cursor`.
+        """Return this delivery progress extended to all records with an offset below `horizon` and
+        a (due time, offset) of at most `cursor`.
 
-        Steps that the new one covers are dropped.
+        Existing `ProgressStep`s that this makes redundant are dropped.
         """
         if horizon <= self.done_below(cursor):
             return self
@@ -85,9 +89,11 @@ class DeliveryProgress(NamedTuple):
         return united
 
     def joined(self, first_waiting: Key) -> DeliveryProgress:
-        """Return equivalent progress with fewer steps, if possible.
+        """Return delivery progress that covers the same records with fewer `ProgressStep`s, if
+        possible.
 
-        `first_waiting` is the first key among the records below the horizon that still wait.
+        `first_waiting` is the smallest (due time, offset) among the undelivered records whose
+        offsets are below `self.horizon`.
         """
         passed = [step.cursor for step in self.steps if step.cursor < first_waiting]
         return self.with_step(self.horizon, passed[0]) if passed else self
@@ -97,7 +103,8 @@ NO_PROGRESS: Final = DeliveryProgress()
 
 
 def encode_progress(progress: DeliveryProgress) -> bytes:
-    """Encode delivery progress as a version byte, and 24 bytes for each step."""
+    """Serialize which records of a delay topic are delivered, as a version byte and 24 bytes for
+    each `ProgressStep`."""
     return _VERSION + b"".join([_STEP.pack(horizon, *cursor) for horizon, cursor in progress.steps])
 
 

@@ -131,9 +131,10 @@ class DelayPartition:
         return self._backlog
 
     def kept_count(self) -> int:
-        """Return how many refused records an operator has to retry or drop.
+        """Return how many delayed records the target topic has refused, which an operator has to
+        retry or drop.
 
-        The result is 0 on a follower, and in a topic that is being filled as a copy of another.
+        The result is 0 on a follower, and while a restore or a mirror is filling the topic.
         """
         delivery = self.delivery
         return (
@@ -168,7 +169,9 @@ class DelayPartition:
         self._first_waiting = max(self._first_waiting, self.waiting.first_offset() or 0)
 
     def _make_way(self, state: LeaderState, first_kept: int) -> None:
-        """Start moving refused records to the end of the log, if only they hold retention back."""
+        """If records that the target topic has refused are all that keeps retention from deleting
+        old segments, start copying them to the end of the log. `first_kept` is the lowest offset at
+        which one is stored."""
         replica = self.replica
         wanted = replica.log.retention_target(self._reactor.wall_ms(), replica.high_watermark)
         limit = min(wanted or 0, self._first_waiting)

@@ -31,7 +31,8 @@ class LeaderState:
     def __init__(
         self, *, replica: PartitionReplica, waiting: WaitingRecords, level: Callable[[], int]
     ) -> None:
-        """All control entries of the replica's log must be committed and applied."""
+        """Load a new leader's delivery state from the control entries in the delay topic's log,
+        which must all be committed and applied. `level()` returns the cluster's feature level."""
         committed = replica.log.states.state_controls
         self.replica = replica
         self.step = control_entries.decode_step(committed.get(control_entries.STEP))
@@ -56,14 +57,14 @@ class LeaderState:
 
     @property
     def has_new_formats(self) -> bool:
-        """Return whether the feature level (9 or later) allows formats that release 857b1237 cannot
-        read."""
+        """Return whether the cluster's feature level is 9 or later, so that a delay topic may write
+        the formats that were added after release 857b1237."""
         return self._level() >= DELAY_TOPIC_STATE
 
     @property
     def kept(self) -> KeptRecords:
-        """Return the refused records, updated for the last step and the current log start
-        offset."""
+        """Return the list of records that the target topic has refused, brought up to date with the
+        delivery progress and the log start offset."""
         self._kept.follow(self.step.done, self.replica.log_start_offset)
         return self._kept
 
@@ -170,7 +171,8 @@ class LeaderState:
     # --- refused records
 
     def keep(self, refused: Sequence[DeliveryRefusal], accepted: Iterable[int] = ()) -> None:
-        """Store the rows of refused records, and remove the rows of the offsets in `accepted`."""
+        """Add `refused` to the list of records that the target topic has refused, and remove the
+        offsets in `accepted` from that list."""
         kept = self.kept
         if len(kept.rows) >= ROWS_MAX and any(row.offset not in kept.rows for row in refused):
             text = (
@@ -184,11 +186,12 @@ class LeaderState:
     def merge_kept(
         self, theirs: Sequence[DeliveryRefusal], offsets: range, done: DeliveryProgress
     ) -> None:
-        """Import the refused records of the delay topic of which this one is a copy.
+        """While this delay topic is filled as a copy of another, import the original's list of
+        records that its target topic has refused.
 
-        `theirs` are the rows that the original had among `offsets` when its progress was `done`.
-        Importing a state older than one already seen brings back no record that was retried or
-        dropped.
+        `theirs` is that list for the range `offsets`, as of the original's delivery progress
+        `done`. Importing a state older than one already seen brings back no record that was retried
+        or dropped.
         """
         kept = self.kept
         ours = kept.rows | kept.undecided
@@ -214,7 +217,8 @@ class LeaderState:
         self.keep(stored, gone)
 
     def merge_progress(self, done: DeliveryProgress) -> None:
-        """Import the progress of the original delay topic, as far as this copy has the records."""
+        """While this delay topic is filled as a copy of another, mark as delivered what the
+        original's progress `done` covers, as far as those records have been copied."""
         merged = self.step.done
         for horizon, cursor in done.steps:
             merged = merged.with_step(min(horizon, self.replica.end_offset), cursor)

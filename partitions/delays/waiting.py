@@ -48,7 +48,8 @@ class WaitingPage(NamedTuple):
 
     records: list[WaitingRecord]
     last: Key | None
-    """The next page begins after this key. It is None at the end."""
+    """The next page of the listing begins after this (due time, offset). It is None on the last
+    page."""
 
 
 class WaitingRecords:
@@ -57,8 +58,8 @@ class WaitingRecords:
     def __init__(self, replica: PartitionReplica, index: DueIndex) -> None:
         self.cancellations = Cancellations()
         self.done = NO_PROGRESS
-        """This covers the records that are done according to the committed control entries and the
-        log start offset."""
+        """This describes the records that no longer wait for delivery, according to the committed
+        delivery progress and the log start offset."""
         self._replica = replica
         self._index = index
         self._step_entry: bytes | None = None
@@ -69,7 +70,7 @@ class WaitingRecords:
         """`_held` has the keys of the records from the last stable offset up to this offset."""
         self._held_behind: list[int] = []
         """This has the last stable offset and the first offsets of the open transactions, as of the
-        last update of `_held`."""
+        last time that the records behind those transactions were read into `_held`."""
 
     def follow(self) -> None:
         """Apply the control entries that were committed since the last call."""
@@ -84,8 +85,8 @@ class WaitingRecords:
 
     @property
     def _delivered(self) -> DeliveryProgress:
-        """Return the progress including a step that the leader has delivered but not yet
-        recorded."""
+        """Return which records are delivered, including the latest ones, which the leader has sent
+        but not yet marked as delivered in the log."""
         return self.done.union(self._index.progress)
 
     def count(self, now_ms: int) -> DelayBacklog | None:
@@ -171,7 +172,8 @@ class WaitingRecords:
         return self._held
 
     def _read_keys(self, offset: int, max_bytes: int) -> tuple[list[Key], int]:
-        """Return the keys of the next committed records, and the offset after them."""
+        """Read some committed records from `offset` on. Return the (due time, offset) of each, and
+        the offset at which to continue."""
         reader = DelayLogReader(self._replica.log, offset)
         with self._replica.nowait():
             reader.fetch(self._replica.high_watermark, max_bytes)

@@ -136,8 +136,9 @@ class FileScan:
         return stamped(data, offset, header.leader_epoch)
 
     def _offset(self, at: int, header: BatchHeader) -> int:
-        """Return the true base offset of the batch at position `at`. If both neighbours agree on
-        another offset than its header has, they win."""
+        """Return the true base offset of the batch at file position `at`. The CRC does not cover
+        the offset in the header, so it is overruled if the previous and the next batch both imply
+        another one."""
         if header.base_offset == self._due or self._is_followed(at, header):
             return self._due
         return header.base_offset
@@ -194,8 +195,9 @@ class CompactedScan(FileScan):
                 self._check(starts[number], stop, index.checksum(number))
 
     def _check(self, at: int, stop: int, checksum: int) -> None:
-        """Verify the batch headers between two index points against the index's checksum, and
-        correct a single flipped bit."""
+        """Verify the batch headers from file position `at` up to `stop` against `checksum`,
+        which the file's index has for them. If a single bit is flipped, note the corrected base
+        offset."""
         sizes, heads = {}, bytearray()
         while at < stop and (header := self._header(at)) and header.size >= HEADER_BYTES:
             sizes[at] = header.size

@@ -58,12 +58,12 @@ class ReplicaComparison(NamedTuple):
 def compare(
     mine: RecoveryReport, others: Sequence[tuple[str, RecoveryReport]], groups: Sequence[int]
 ) -> list[ReplicaComparison]:
-    """Compare this directory's replica of each of `groups` with those in the other brokers'
-    reports.
+    """Compare this data directory's replica of each of the Raft groups `groups` with those of the
+    other surviving brokers.
 
-    `others` are pairs of a file name and a report. Raises Misconfigured for a report of this
-    directory, of another cluster or another side of a recovery, or of a directory with a forced
-    recovery.
+    `others` are pairs of a file name and a broker's report on its replicas. Raises Misconfigured if
+    a report is of this directory or of another cluster, has another recovery id, or shows that its
+    broker has had a forced recovery already.
     """
     for name, other in others:
         _check(mine, name, other)

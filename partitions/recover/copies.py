@@ -95,8 +95,9 @@ class LocalReplica(NamedTuple):
         return self.configuration.voters == (me,) and not self.configuration.outgoing
 
     def can_start_alone(self, properties: Properties) -> bool:
-        """Return whether this replica is the only voter, so that it needs no forced recovery. That
-        is false for the metadata if an interrupted recovery has to be repeated."""
+        """Return whether this replica is its Raft group's only voter, so that it can elect itself
+        without a forced recovery. For the metadata log, the result is False if an interrupted
+        recovery has to be repeated first."""
         is_behind = precedes_recovery(self.hard_state, properties.recovery)
         return self.alone(properties.replica) and not (is_behind and self.group == METADATA_GROUP)
 

@@ -24,13 +24,14 @@ class Following(NamedTuple):
     properties: Properties
     """These will be the data directory's properties after the change."""
     retired: tuple[LocalReplica, ...]
-    """The forced Raft groups continue without these replicas. Those of partitions go offline, and
-    that of the metadata is removed."""
+    """These replicas in this directory are given up, because their Raft groups were recovered by
+    force on another broker and continue without them. Those of partitions go offline, and that of
+    the metadata log is removed."""
 
 
 def plan_follow(here: ExaminedDirectory, report: RecoveryReport) -> Following:
-    """Plan how this directory follows the forced recovery in `report`. Raises Misconfigured if it
-    cannot."""
+    """Plan the changes that let this surviving broker rejoin the cluster after a forced recovery on
+    another broker, which `report` describes. Raises Misconfigured if it cannot rejoin."""
     mine, theirs = here.properties, report.properties
     if mine.cluster_id != theirs.cluster_id:
         raise Misconfigured(f"the report belongs to cluster {theirs.cluster_id!r}, not to this one")

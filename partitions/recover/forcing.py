@@ -1,4 +1,5 @@
-"""Makes this replica the only voter of the groups that an operator names."""
+"""Recovers Raft groups that have lost their majority, by making a stopped broker's replica the only
+voter of each group that an operator names."""
 
 from __future__ import annotations
 
@@ -51,9 +52,11 @@ class Forced(NamedTuple):
     properties: Properties
     """These will be the data directory's properties after the recovery."""
     copies: tuple[LocalReplica, ...]
-    """These are the replicas to be forced, as they are before the recovery."""
+    """These are the replicas that are to become the only voters of their Raft groups, as they are
+    before the recovery."""
     terms: tuple[int, ...]
-    """For each of `copies`, this is the term of the entry that makes it the only voter."""
+    """For each replica in `copies`, this is the Raft term of the configuration entry that makes
+    that replica the only voter."""
     salvages: tuple[Salvage, ...] = ()
     """These are the plans for rebuilding those forced replicas that are damaged."""
 
@@ -106,11 +109,13 @@ def plan(
     address: str = "",
     salvages: Sequence[Salvage] = (),
 ) -> Forced:
-    """Plan to force `copies`; raises Misconfigured if one of them cannot or must not be forced.
+    """Plan to make each replica in `copies` the only voter of its Raft group. Raises Misconfigured
+    if that is impossible or not allowed for one of them.
 
-    `survivors` are replicas on brokers that will follow, so they are not abandoned.
-    `digits`: 8 random bytes for the recovery id. `address`: of this broker's peer listener, if the
-    directory has recorded it. `salvages`: the result of `plan_salvages`.
+    The other members are shut out for good, except `survivors`, whose brokers will rejoin. `digits`
+    are 8 random bytes for the recovery id. `address` is that of this broker's peer listener, if the
+    directory has recorded it. `salvages` are the plans for rebuilding damaged replicas, from
+    `plan_salvages`.
     """
     me, salvaged = properties.replica, {each.copy.group: each.copy for each in salvages}
     copies = [salvaged.get(copy.group, copy) for copy in copies]
@@ -140,15 +145,16 @@ def plan(
 
 
 def _term(copy: LocalReplica, before: Properties) -> int:
-    """Return the term of the entry that makes a replica the only voter. It allows for an
-    interrupted run, which has raised the number of the recovery but not the metadata's term."""
+    """Return the Raft term of the entry that makes a replica the only voter. For the metadata log,
+    it is high enough even if an earlier attempt was interrupted after it had raised the directory's
+    recovery number, but before it raised the term."""
     lowest = lowest_term(before.recovery) if copy.group == METADATA_GROUP else 0
     return forced_term(max(copy.hard_state.term, lowest), copy.last.term)
 
 
 def _at_stake(copy: LocalReplica) -> tuple[ReplicaId, ...]:
-    """Return the members whose logs may contradict the forced replica's. Learners of the key-value
-    store are left out, since they receive its new state."""
+    """Return the Raft group's members whose logs may contradict `copy` once that is made the only
+    voter. Learners of the key-value store are left out, since they receive its new state."""
     return (voters_of if copy.is_store else members_of)(copy.configuration)
 
 
@@ -249,8 +255,9 @@ def force(
 
 
 def _look(found: Opened, wanted: Forced, wall_ms: int) -> dict[int, bytes]:
-    """Check the plan on an overlay of the directory, and return the snapshot with which each forced
-    key-value store continues."""
+    """Check that the data directory has not changed since the recovery was planned, without
+    writing to it. Return the snapshot with which each recovered key-value store continues, by
+    Raft group."""
     try:
         _check_unchanged(found, wanted)
         stores = [copy for copy in wanted.copies if copy.is_store]
@@ -296,11 +303,12 @@ def _check_unchanged(found: Opened, wanted: Forced) -> None:
 
 
 def _save_initial_voters(fs: FileSystem, found: Opened) -> None:
-    """Checkpoint the quorum's logs, whose initial configuration is in their own files.
+    """Sync and checkpoint the logs of the metadata and the key-value store, so that their initial
+    voters are durable in their own files.
 
-    A start creates a log without a checkpoint again, with the voters in the properties. After a
-    crash between the change of the properties and the forced entry, this replica would then be
-    elected alone, in a term that was used before.
+    At startup, a log without a checkpoint is created again, with the voters in `meta.properties`.
+    The forced recovery changes those to this replica alone. If it then crashed before writing its
+    log entry, the replica would elect itself in a term that was used before.
     """
     for group in [group for group in found.logs if found.copies[group].topic is None]:
         checkpoint = found.logs[group].checkpoint()

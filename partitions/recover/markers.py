@@ -1,12 +1,13 @@
-"""Finds the transactions whose markers were among the lost batches, so that they are aborted.
+"""Finds the transactions whose commit or abort markers were among a damaged log's lost batches, so
+that the recovery aborts them.
 
 Without its marker, a transaction would hold back `read_committed` for ever, or share the outcome of
-its producer's next one. So one that is open before a gap counts as having lost its marker there,
-unless something shows otherwise: the damaged bytes, a sidecar, a later table of producers, or the
-producer's next batch.
+its producer's next one. So one that is open before a gap of lost offsets counts as having lost its
+marker there, unless something shows otherwise: the damaged bytes, the segment's `.raft` file (which
+lists aborted transactions), a later snapshot of the producers' state, or the producer's next batch.
 
-The new marker takes an offset of the gap. If none is left, it takes the place of the transaction's
-last batch.
+The new abort marker takes an offset of the gap. If none is left, it takes the place of the
+transaction's last batch.
 """
 
 from __future__ import annotations
@@ -33,8 +34,8 @@ _PRODUCER_AT = 43
 
 
 class Abort(NamedTuple):
-    """A transaction that the salvage aborts, because its marker may have been among the lost
-    batches."""
+    """A transaction that the repair of a damaged partition aborts, because its commit or abort
+    marker may have been among the lost batches."""
 
     producer_id: int
     first_offset: int
@@ -67,11 +68,12 @@ class LostMarkers:
         the gap."""
         self._last_batches: dict[int, OffsetGap] = {}
         self.replaced: list[OffsetGap] = []
-        """After a call of `aborts`, these are the intact batches that markers have to replace."""
+        """After a call of `aborts`, these are the offsets of intact batches that are given up,
+        because a new abort marker for their transaction has no other free offset."""
 
     def batch(self, batch: IntactBatch) -> None:
-        """Take the log's next intact batch, which may settle the doubt about its producer's
-        transaction."""
+        """Process the damaged log's next intact batch, to track open transactions. The batch may
+        show whether its producer's earlier transaction has lost its commit or abort marker."""
         header = batch.header
         if not header.transactional:
             return
@@ -89,12 +91,12 @@ class LostMarkers:
             )
 
     def _is_its_marker(self, doubt: _Doubt, marker: EndTxnMarker | None) -> bool:
-        """Return whether `marker`, the producer's first batch after the gaps, ends the doubtful
-        transaction.
+        """Return whether `marker`, a producer's first batch after some lost offsets, ends the
+        transaction `doubt` that was open before them.
 
-        The gaps may instead have held an abort of that transaction, and all records of a second
-        one, which `marker` commits. That would take at least two offsets, and an intact sidecar
-        would list the abort.
+        The lost offsets may instead have held an abort of that transaction, and all records of a
+        second one, which `marker` commits. That would take at least two offsets, and the segment's
+        `.raft` file, if intact, would list the abort.
         """
         if marker is None:
             return False

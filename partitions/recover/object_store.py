@@ -19,8 +19,8 @@ def _no_store(key: str, position: int, length: int) -> bytes:
 
 
 class Bucket(NamedTuple):
-    """Blocking access to the cluster's object store, from which a salvage fetches damaged
-    batches."""
+    """Blocking access to the cluster's object store, from which the repair of a damaged partition
+    fetches intact copies of its batches."""
 
     get: Callable[[str, int, int], bytes] = _no_store
     """`get(key, position, length)` reads a range of an object. It blocks, and raises
@@ -34,7 +34,8 @@ NO_BUCKET = Bucket()
 
 
 class FetchedRange(NamedTuple):
-    """The salvage took the batches of the offsets `base` to `end` - 1 from the object `key`."""
+    """The repair of a damaged partition took the batches of the offsets `base` to `end` - 1 from
+    the object `key` in tiered storage."""
 
     base: int
     end: int

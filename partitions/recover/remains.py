@@ -81,7 +81,8 @@ class Remains:
         offset."""
         self._starts: dict[int, Start] = {}
         self.aborted: list[AbortedTransaction] = []
-        """These are the aborted transactions that the `.raft` sidecar files still list."""
+        """These are the aborted transactions that can still be read from the `.raft` files, which
+        hold each segment's Raft and transaction metadata."""
         self.unsure: set[int] = set()
         """These are the base offsets of the segments whose `.raft` sidecar files are damaged or
         missing."""
@@ -119,8 +120,9 @@ class Remains:
             self._take(base, record)
 
     def _described(self, base: int) -> list[Record]:
-        """Return the most important records of a segment's sidecar from the catalog, which has a
-        second copy of them."""
+        """Return the essential metadata records of the segment at offset `base` from the log's
+        catalog file. The catalog has a second copy of these records of the segment's `.raft`
+        file."""
         rows = [
             catalog.decode_row(x) for _, x in catalog.frames(self._content(catalog.CATALOG_NAME))
         ]
@@ -194,8 +196,9 @@ class Remains:
         return self._guessed(first, compacted)
 
     def _guessed(self, first: SnapshotManifest, compacted: list[re.Match[str]]) -> SnapshotManifest:
-        """Reconstruct a lost manifest from the names of the files. The oldest compaction is the one
-        in use, since a later one would have removed it."""
+        """Reconstruct the log's lost manifest (its start offset and its list of compacted files)
+        from the names of the files. If files of several compactions exist, the oldest are in use:
+        had a later compaction taken effect, it would have removed them."""
         base, start = self.bases[0], self._starts.get(self.bases[0])
         generation = min((int(found[2]) for found in compacted), default=0)
         names = {int(x[1]): x[0] for x in compacted if int(x[2]) == generation and int(x[1]) < base}
@@ -238,8 +241,8 @@ class Remains:
                 self._add(entry)
 
     def _is_due(self, entry: Entry) -> bool:
-        """Return whether a control entry has to be copied to the new log, because the manifest does
-        not reflect it yet."""
+        """Return whether a control entry (a Raft entry without records) has to be copied to the
+        rebuilt log, because the log's snapshot, the manifest, does not include its effect yet."""
         applied = self.manifest.tier.index if isinstance(_control(entry), TierControl) else 0
         return entry.index > max(applied, self.manifest.meta.position.index)
 
@@ -337,8 +340,8 @@ class Remains:
                 yield stamped(entry.payload, entry.base, entry.term)
 
     def _with_term(self, found: IntactBatch | DamagedBytes) -> IntactBatch | DamagedBytes:
-        """Correct a batch's leader epoch, which its CRC does not cover, if an intact sidecar has
-        the term."""
+        """Correct a batch's leader epoch, which its CRC does not cover, from the Raft terms in the
+        segment's `.raft` metadata file, if that file is intact."""
         if isinstance(found, DamagedBytes):
             return found
         offset = found.header.base_offset
@@ -371,8 +374,8 @@ def _configuration_at(start: Start) -> Entry:
 
 
 def _merged(described: list[Record], own: list[Record | None]) -> list[Record | None]:
-    """Merge the records of a damaged sidecar with those that only the catalog still has, in the
-    order of their indexes."""
+    """Merge the metadata records `own` of a segment's damaged `.raft` file with their second copies
+    `described` from the log's catalog file, in the order of their Raft indexes."""
     lost = [record for record in described if record not in own]
     lost.sort(key=_index_of, reverse=True)
     merged: list[Record | None] = []

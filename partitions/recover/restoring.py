@@ -47,8 +47,8 @@ class Restoring(NamedTuple):
     """These will be the data directory's properties after the change, with the new recovery id."""
     copies: tuple[LocalReplica, ...]
     is_done: bool
-    """This is true if the directory was restored under this name before, so that there is nothing
-    to change."""
+    """This is true if the data directory has already been prepared for the restore with this name,
+    so that there is nothing to change."""
 
 
 def plan_restore(here: ExaminedDirectory, name: str) -> Restoring:
@@ -78,11 +78,12 @@ def plan_restore(here: ExaminedDirectory, name: str) -> Restoring:
 def restore(
     fs: FileSystem, wanted: Restoring, wall_ms: int, *, part_bytes: int, random: Random
 ) -> None:
-    """Carry out a plan, durably. The caller must hold the directory's lock.
+    """Durably prepare a data directory that was restored from a volume snapshot: give it a new
+    recovery id, and raise all Raft terms. The caller must hold the directory's lock.
 
-    The properties come first, and the term of the metadata last. In between, the broker refuses to
-    start (`precedes_recovery`), and the same plan is made again. Raises CorruptLog, DiskFailed and
-    OSError.
+    `meta.properties` is written first, and the metadata log's term last. After a crash in between,
+    the broker refuses to start (`precedes_recovery`), and repeating the command makes the same
+    plan. Raises CorruptLog, DiskFailed and OSError.
     """
     properties = wanted.properties
     if wanted.is_done:

@@ -56,11 +56,11 @@ class Salvage(NamedTuple):
     fetched: tuple[FetchedRange, ...]
     aborts: tuple[Abort, ...]
     size_bytes: int
-    """The new log needs this much more disk space. It is 0 if an interrupted run has already moved
-    the damaged files aside."""
+    """Rebuilding the damaged log needs this much additional disk space. It is 0 if an interrupted
+    attempt has already moved the damaged files aside."""
     replaced: tuple[OffsetGap, ...] = ()
-    """These ranges of `lost` are intact batches of aborted transactions, which make way for abort
-    markers (see `markers`)."""
+    """These offset ranges, which are also in `lost`, are intact batches that are given up. Their
+    transactions are aborted, and the new abort markers need their offsets (see `markers`)."""
 
     def facts(self) -> dict[str, Any]:
         """Describe the salvage as a dictionary for JSON, in which ranges include their last
@@ -154,7 +154,8 @@ def assess(remains: Remains, copy: LocalReplica, known: RecoveredGroup, bucket: 
 
 
 def set_aside(fs: FileSystem, salvage: Salvage, path: str) -> None:
-    """Durably move the damaged files out of `path`, or remove what an interrupted run made."""
+    """Durably rename the damaged partition directory `path` to `salvage.originals`. If an
+    interrupted attempt has done so already, remove the half-built log at `path` instead."""
     if not fs.exists(salvage.originals):
         fs.rename(path, salvage.originals)
     elif fs.exists(path):
@@ -163,7 +164,7 @@ def set_aside(fs: FileSystem, salvage: Salvage, path: str) -> None:
 
 
 class Rebuild:
-    """Writes the new log of one salvage at `path`."""
+    """Writes a new log at `path` from what can be saved of one damaged partition."""
 
     def __init__(
         self, fs: FileSystem, path: str, remains: Remains, salvage: Salvage, bucket: Bucket

@@ -1,10 +1,10 @@
-"""Forces the recovery of a key-value store, in a broker's directory or in that of a standalone
-member.
+"""Recovers a key-value store that has lost its majority from one surviving replica, in the
+directory of a broker or of a standalone member.
 
-The store gets a new log, which is one snapshot: the survivor's state with raised revisions, as
-after a restore (`metadata.store.snapshots`), and with the survivor as the only voter. Its index is
-above any that the lost members can have reached, so other survivors get it like any snapshot that
-they lack, and need not delete their copies.
+The store gets a new log that consists of one snapshot. It has the survivor's state, with the
+survivor as the only voter, and with revisions raised as when a saved snapshot is restored
+(`metadata.store.snapshots`). Its Raft index is above any that the lost members can have reached, so
+other survivors receive it like any snapshot that they lack, and need not delete their replicas.
 
 Outside a broker, the result is a new store with an id of its own, which refuses all former members.
 """
@@ -40,8 +40,9 @@ from raftlog.types import (
 from raftlog.wal.wal import WAL_SEGMENT_BYTES
 
 INDEXES_PER_TERM: Final = 1 << 24
-"""The recovered store's log begins at its term times this number. With the jump of the term, that
-is 2**46 above the last recovery."""
+"""After a forced recovery, the key-value store's log begins at the Raft index that is its new term
+times this number. Each recovery raises the term so far that this index is 2**46 above that of the
+previous recovery."""
 NO_COPY: Final = LocalReplica(
     STORE_GROUP, None, -1, NO_HARD_STATE, ZERO_POSITION, ZERO_POSITION, Configuration(()), ""
 )

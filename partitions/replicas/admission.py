@@ -1,4 +1,5 @@
-"""Checks who may append to a partition or trim it, by the table in `metadata.settings.kinds`."""
+"""Checks whether a topic's kind and state allow a writer to append to its partitions, or a client
+to delete its records. The rules are in `metadata.settings.kinds`."""
 
 from __future__ import annotations
 

@@ -99,7 +99,8 @@ class CompactedPartition:
         return self.found.dirty_bytes / max(1, self.found.dirty_bytes + self.found.clean_bytes)
 
     def look(self, now_ms: int, *, may_roll: bool = True) -> None:
-        """Update `found` and `is_due`: what can be compacted now, and whether it should be.
+        """Find which of the replica's files can be compacted now (`found`), and decide whether a
+        compaction should run (`is_due`).
 
         Only closed segments can be compacted. So with `may_roll`, the active segment is rolled
         first if it is too old, or if an operator has requested a compaction.
@@ -120,11 +121,11 @@ class CompactedPartition:
             self._carry_out()
 
     def _carry_out(self) -> None:
-        """Mark an operator's request as due, or as completed if only records that must wait are
-        left.
+        """Act on an operator's request for a compaction: mark the compaction as due, or mark the
+        request as completed if the only records left may not be compacted yet.
 
-        A request also rewrites files that are compacted already, which repairs their batches
-        (`filtering`).
+        A requested compaction also rewrites files that are compacted already, which repairs their
+        batches (`filtering`).
         """
         log, found = self.replica.log, self.found
         is_complete = bool(found.sources) and found.sources[-1].end >= self._wanted_end

@@ -191,8 +191,8 @@ class CreationTurns:
         self._admitted = 0
 
     def admits(self, group: int) -> bool:
-        """Return whether the Raft group's replica may be created now. If not, queue it for a later
-        turn."""
+        """Return whether the Raft group's replica may be created now. If too many are being created
+        already, queue it until those are durable."""
         if self._admitted >= CREATIONS_PER_TURN:
             self._waiting[group] = None
             return False

@@ -57,8 +57,9 @@ def own_disk(manager: ReplicaManager) -> DiskState:
 
 
 def _replicas(engine: Engine, manager: ReplicaManager) -> list[list[object]]:
-    """Return the lists of a `BrokerReport` in their wire form: the led, the offline and the
-    arriving replicas."""
+    """Return three lists for this broker's report to the controller (`BrokerReport`), in their wire
+    form: the replicas that lead, those that are offline, and those that are still being copied to
+    this broker."""
     led: list[object] = []
     arriving: list[object] = []
     for replica in manager.running():

@@ -264,4 +264,5 @@ class Draining:
 
 
 def _nothing() -> None:
-    """Stand in for the shutdown callback after it has run, so that the broker keeps draining."""
+    """Do nothing. This replaces the shutdown callback once that has run, because the broker only
+    keeps handing over leaderships while a callback is set."""

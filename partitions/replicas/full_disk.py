@@ -47,17 +47,20 @@ REPLICA_BYTES = 32 * 1024
 """This much space is enough for the directory and the files of an empty replica, or for a new
 segment."""
 _TRIM_BYTES_MAX = 4096
-"""An append without records is never refused up to this size."""
+"""Replicated entries without records, such as a new log start offset, are accepted up to this size
+even on a full disk."""
 _STEPS = 32
-"""Writes that are not durable yet are counted in steps of 1/`_STEPS` of the minimum free space."""
+"""Bytes that were admitted but are not durable yet are tracked in coarse units: the configured
+minimum of free disk space, divided by this number."""
 _CLEARLY_MORE = 8
-"""After a refusal, writes are accepted again at 1/`_CLEARLY_MORE` above the minimum
-(hysteresis)."""
+"""Once writes were refused for lack of disk space, they resume only when the free space exceeds the
+configured minimum by 1/`_CLEARLY_MORE` of that minimum (hysteresis)."""
 _FOLDERS = (PARTITIONS_DIRECTORY, "wal", *STATE_DIRECTORIES.values())
 """Only these folders of a data directory are watched. Others are not the broker's, and may well be
 full."""
 _NEW_REPLICAS, _CLIENTS, _FOLLOWERS, _UPKEEP = 2.0, 1.0, 0.5, 0.25
-"""Each kind of writer leaves this multiple of the reserve of inodes free."""
+"""Each kind of writer stops when the free inodes fall to this multiple of the inode reserve: new
+replicas first, then clients, followers, and last the work that frees space."""
 
 
 class DiskSpace(NamedTuple):
@@ -92,11 +95,12 @@ class DiskGuard:
         self._stop_replication = stop_replication
         self._fail = fail
         self._free_bytes = self._taken_bytes = 0
-        """These are the free bytes at the last reading, and the bytes of the writes admitted
-        since."""
+        """These are the disk's free bytes when they were last measured, and the bytes of the writes
+        admitted since then."""
         self._pending_bytes = self._step_bytes = 0
-        """These are the admitted bytes that are not durable yet, counted in whole steps, and the
-        remainder that does not fill a step."""
+        """Together these count the bytes of admitted writes that are not durable yet. Bytes collect
+        in `_step_bytes`, and move to `_pending_bytes` when they reach 1/`_STEPS` of the minimum
+        free space."""
         self._after_durable: Callable[[Callable[[], None]], None] = lambda callback: callback()
         self._backlog = WriteBacklog()
         self._checks = 0
@@ -106,11 +110,11 @@ class DiskGuard:
         self._fullest = ""
         """This is a path on the file system that has the fewest free bytes."""
         self.full = False
-        """This is true while less than half of the minimum is free, so that even entries from other
-        leaders are refused."""
+        """This is true while the free disk space is below half of `log.dirs.free.bytes.min`, so
+        that even entries replicated from other brokers are refused."""
         self.low = False
-        """This is true while the free space is down to the minimum, so that clients' writes are
-        refused."""
+        """This is true while the free disk space is down to `log.dirs.free.bytes.min`, so that
+        clients' writes are refused."""
         self.on_space: Callable[[], None] = lambda: None
         """This callback runs every second while the disk is not `full`."""
         self.on_low: Callable[[], None] = lambda: None
@@ -118,8 +122,8 @@ class DiskGuard:
         self.check()
 
     def attach(self, engine: Engine) -> None:
-        """Connect the guard to the engine, so that it counts the writes that are not durable
-        yet."""
+        """Connect this disk space guard to the Raft engine, from which it learns when admitted
+        writes have become durable."""
         self._after_durable, self._backlog = engine.after_durable, engine.write_back.backlog
 
     def start(self) -> None:
@@ -172,9 +176,11 @@ class DiskGuard:
         return "" if self._admits(size) else self._nearly_full()
 
     def _admits(self, size: int) -> bool:
-        """Return whether a client may write `size` bytes, and count them if so.
+        """Return whether the disk has space for a client's write of `size` bytes, and count the
+        bytes as used if so.
 
-        Refusals can keep a disk just above its minimum for good, so it is marked `low` there too.
+        Refused writes can leave a disk just above its minimum of free space for good, so the disk
+        is marked as `low` in that case too.
         """
         if not self.low and self._allows(size, self._free_bytes_min, _CLIENTS):
             return True
@@ -241,12 +247,13 @@ class DiskGuard:
 
     @property
     def is_tight(self) -> bool:
-        """Whether the free space is below the minimum, or so close to it that no compaction fits
-        above it."""
+        """Whether the free disk space is below `log.dirs.free.bytes.min`, or so close to it that no
+        compaction fits above it."""
         return self._free_bytes < self._free_bytes_min + self._free_bytes_min // _CLEARLY_MORE
 
     def _allows(self, size: int, floor: int, inode_share: float) -> bool:
-        """Take `size` bytes, if `floor` bytes and this share of the reserved inodes stay free."""
+        """Admit a write of `size` bytes and count it as used space, if at least `floor` bytes and
+        `inode_share` times the inode reserve stay free. Return whether it was admitted."""
         inodes = self._inodes
         if inodes.writes >= inodes.unchecked_until:
             self.check()

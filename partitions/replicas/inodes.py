@@ -28,10 +28,11 @@ class InodeBudget:
         self.writes = 0
         """This is the number of admitted writes. `DiskGuard` increments it."""
         self.unchecked_until = sys.maxsize
-        """Until `writes` reaches this number, the reserve is safe without another reading."""
+        """Until the count of admitted writes (`writes`) reaches this number, they cannot use up the
+        reserved inodes, so the free inodes need not be measured again."""
         self._durable = self._seen = 0
-        """`_durable` counts the admitted writes that are durable, and `_seen` those that were at
-        the last reading of the file systems."""
+        """`_durable` counts the admitted writes that are durable. `_seen` is the value that it had
+        when the free inodes were last measured."""
 
     def update(self, volumes: Iterable[Volume]) -> None:
         """Take a new reading of the file systems."""

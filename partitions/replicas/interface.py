@@ -115,8 +115,9 @@ class DelayHooks(Protocol):
         topic keeps too many refused records."""
 
     def kept_from(self) -> int:
-        """Return the first offset that retention must keep. If records that the target has refused
-        are the reason, begin to move them."""
+        """Return the first offset of the delay topic's partition that retention must keep. If
+        records that the target topic has refused hold retention back, begin to copy them to the end
+        of the log."""
 
     def close(self) -> None:
         """Stop the delay topic's work, because the replica was deleted or has gone offline."""
@@ -299,13 +300,14 @@ class Replica(Protocol):
 
     @property
     def histories(self) -> list[LogHistory]:
-        """The log's histories: one from its beginning, and one more for each time that a forced
-        recovery or a restore has rewound it."""
+        """Return the (leader epoch, offset) at which the log begins, and at which it continued
+        after each forced recovery or restore that may have cut off its end."""
 
     delay_partition: DelayHooks | None
 
     def close_for(self, duration_us: int) -> None:
-        """Refuse batches for `duration_us`, or until the topic has become a delay topic."""
+        """Refuse appends for `duration_us`, or until the topic has become a delay topic. This keeps
+        the partition empty, which that conversion requires."""
 
     def append_delivered(
         self, batches: Sequence[memoryview], on_done: Callable[[AppendOutcome], None]
@@ -329,7 +331,8 @@ class Replica(Protocol):
         """
 
     def delete_records(self, offset: int, on_done: Callable[[TrimOutcome], None]) -> None:
-        """Move the log start up to `offset`; `on_done` runs once, later, at the trim's commit.
+        """Move the log start offset up to `offset`. `on_done` runs once, later, when that change is
+        committed.
 
-        Raises KafkaError OFFSET_OUT_OF_RANGE above the high watermark, NOT_LEADER_OR_FOLLOWER.
+        Raises KafkaError OFFSET_OUT_OF_RANGE above the high watermark, or NOT_LEADER_OR_FOLLOWER.
         """

@@ -47,7 +47,8 @@ class _Deadline(NamedTuple):
 
 
 class IsrTracker:
-    """Keeps the leader table's `out_of_sync` up to date for this broker's leaderships."""
+    """Computes the ISR of each partition that this broker leads, and publishes the out-of-sync
+    replicas in the table of leaders that all brokers share."""
 
     def __init__(
         self,
@@ -66,8 +67,8 @@ class IsrTracker:
         """This maps each Raft group in which a connected follower lacks entries to the deadlines of
         those followers, by broker id."""
         self._dormant: set[int] = set()
-        """These Raft groups have a follower that cannot enter the ISR before `PeerReachability`
-        changes."""
+        """These Raft groups have a follower that cannot enter the ISR until its broker's connection
+        or announced status changes."""
         self._reach_version = self._reach.version
         self._heard: set[tuple[ReplicaId, NodeStatus]] = set()
         """These peers were responding at the last check, each with the status that it had
@@ -179,7 +180,7 @@ class IsrTracker:
         progress: Progress,
     ) -> bool:
         """Return whether a follower lags little enough to be in the ISR. If it lacks committed
-        entries, watch it from now on."""
+        entries, record the deadlines by which it must have them, for the following checks."""
         if progress.match >= group.node.commit:
             return True
         follower, now_us = progress.replica, engine.reactor.now_us()

@@ -172,8 +172,8 @@ class ReplicaManager:
         running yet."""
         self._logged: Callable[[str], TopicConfig] | None = None
         self._starting_configs: dict[str, tuple[TopicConfig, TopicConfig, LogConfig]] = {}
-        """This caches the result of `_starting_log_config` for each topic, behind the two settings
-        that it was computed from."""
+        """This caches each topic's log settings during the broker's start. A value holds the two
+        inputs of `_starting_log_config`, and then its result."""
         self._unmounted: set[int] = set()
         """The replicas that are offline because the disk of the partitions is missing."""
         self._were_offline: set[int] = set()
@@ -324,11 +324,12 @@ class ReplicaManager:
         self._starting_configs.clear()
 
     def _starting_log_config(self, topic: str, config: TopicConfig) -> LogConfig:
-        """Return the settings of a topic's logs while the broker starts, until `reconcile` replaces
-        them.
+        """Return the settings with which a topic's logs are opened while the broker starts, until
+        `reconcile` replaces them.
 
-        They are those of `config`, which is from the image. Only the sizes of segments and indexes
-        come from later entries of the metadata log.
+        They are those of `config`, which is from the applied cluster metadata. Only the sizes of
+        segments and indexes come from later entries of the metadata log, as far as it has been
+        replayed.
         """
         assert self._logged is not None
         logged = self._logged(topic)
@@ -547,10 +548,12 @@ class ReplicaManager:
             self._create(group, wanted)
 
     def _check_topic(self, group: int, topic: Topic) -> None:
-        """Make sure that the replica in this Raft group belongs to `topic`, and otherwise stop it.
+        """Stop this broker's replica of the Raft group if it belongs to another topic than `topic`,
+        to which the cluster metadata assigns the group.
 
-        Group ids are given out twice only if the metadata has gone back in time unannounced. The
-        replica of the forgotten topic then keeps its files, but must not serve the new one.
+        That only happens if the metadata was rolled back, as by restoring disks without the
+        recovery command, and has reused the group's id. The replica of the forgotten topic keeps
+        its files, but must not serve the new one.
         """
         replica, postponed = self.replicas.get(group), self.postponed.get(group)
         if postponed is not None and postponed.creation.topic_id != topic.topic_id:
@@ -566,8 +569,8 @@ class ReplicaManager:
             replica.group_handle.take_offline(OfflineReason(text, OfflineCause.DIVERGED))
 
     def replace_rewound(self, group: int) -> None:
-        """Replace a replica with an empty one, if it is durably offline for being ahead of a
-        restored cluster.
+        """Replace a replica with an empty one, because it has entries that the cluster gave up when
+        it was restored from disk snapshots. The replica must already be durably marked offline.
 
         The files are deleted first. Until the write-ahead log records the new replica, each start
         repeats the replacement.
@@ -577,8 +580,9 @@ class ReplicaManager:
             self.remover.add_directory(offline.path, partial(self._restart, offline))
 
     def _restart(self, offline: OfflineReplica) -> None:
-        """Create an empty replica in place of a rewound one whose files are deleted. It does not
-        vote before it has an entry of the present leader."""
+        """Create an empty replica in place of one whose files were deleted, because it was ahead of
+        a cluster restored from disk snapshots. The new replica does not vote before it has an entry
+        of the present leader."""
         group, wal = offline.group, self._engine.wal
         if self.offline.get(group) is not offline:
             return  # deleted in the meantime
@@ -604,10 +608,12 @@ class ReplicaManager:
                 self._remove(group)  # it was removed while it was offline; make a new one
 
     def has_joined(self, group: int, assignment_epoch: int) -> bool:
-        """Return whether a leader may add this broker's replica to the Raft group now.
+        """Return whether a leader that is reassigning a partition may add this broker's replica to
+        the Raft group now.
 
-        The replica must be running for this assignment or a later one, and get a catch-up slot. It
-        is then not deleted, unless a still later assignment is completed without it.
+        The replica must be running for `assignment_epoch` or a later assignment, and must fit
+        within the limit on replicas that catch up at once. After True, it is not deleted unless a
+        still later assignment is completed without it.
         """
         found = self._image().group(group)
         running = group in self.replicas and group in self._engine.groups
@@ -693,8 +699,9 @@ class ReplicaManager:
         self._open_delay_topic(replica)
 
     def _open_delay_topic(self, replica: PartitionReplica) -> None:
-        """Start a delay topic's work on this replica, but only once the image is current. An
-        outdated image may name a former target, or a former delay topic of the same name."""
+        """If the replica belongs to a delay topic, start indexing and delivering its records, but
+        only once this broker's metadata has caught up. Outdated metadata may name a former target
+        topic, or a former delay topic of the same name."""
         if replica.config.kind is DELAY_TOPIC and self._was_current:
             self.on_delay_replica(replica)
 
@@ -739,8 +746,9 @@ class ReplicaManager:
         self._delete_later(group, replica.log.path)
 
     def _delete_later(self, group: int, path: str) -> None:
-        """Remove a directory in the background, once the Raft group's removal is durable. In the
-        other order, a crash would leave a known group without its files."""
+        """Delete a replica's directory in the background, once the write-ahead log has durably
+        recorded the removal of its Raft group. If the files went first, a crash would leave a known
+        group without its files."""
         self._removing[group] += 1
         done = partial(self._removed, group)
         self._engine.after_durable(partial(self.remover.add_directory, path, done))
@@ -829,12 +837,13 @@ class ReplicaManager:
     # --- retention
 
     def enforce_retention(self) -> None:
-        """Propose a new log start for every partition led here that exceeds its retention.
+        """Apply retention: propose a new log start offset for every partition led here that exceeds
+        its limits.
 
-        On a full disk, followers cannot receive the trims of their leaders, because they come after
-        records that are refused. So the broker applies retention itself, or it would never have
-        free space again. Trimmed segments are removed at once: an idle partition would not sync
-        otherwise.
+        A follower with a full disk cannot receive such a proposal, because it comes after records
+        that the follower refuses. So that broker applies retention to its replicas itself, or it
+        would never have free space again. The expired segments are removed at once, since an idle
+        partition would not reach the sync that normally removes them.
         """
         self._retention.begin(self._by_partition.values())
 

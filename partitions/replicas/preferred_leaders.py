@@ -47,7 +47,8 @@ SCAN_US = 200
 """The search for leaderships to return pauses this long for each partition of the broker. A start
 takes longer with more partitions, so searching at a fixed interval would have quadratic cost."""
 LAG_ENTRIES_MAX = 64
-"""A preferred replica at most this many entries behind catches up with the appends in flight."""
+"""A leadership is transferred to the preferred replica only if that is at most this many entries
+behind, so that the appends in flight let it catch up."""
 CLIENTS_BACK_US = threshold(10_000_000, tiny=(500000,))
 """Clients may take this long to reconnect to a broker that had failed (librdkafka's
 `reconnect.backoff.max.ms`). Until then, they could not write to partitions that it leads."""
@@ -83,14 +84,15 @@ class PreferredLeaders:
         connected."""
         self._settled_us = 0
         self._owed: dict[ReplicaId | None, list[Group]] = {}
-        """This lists the Raft groups that this broker leads or may lead soon, by their preferred
-        replica, as of the last search."""
+        """This maps each preferred replica to the Raft groups that prefer it, but that this broker
+        leads or may lead soon. It is rebuilt by each scan of the partitions."""
         self._scan_us = 0
         self._leaderless = 0
         """The number of groups without a leader at the last search."""
         self._is_electing = False
-        """This is true while many Raft groups have no leader and their number is falling. Groups
-        that stay leaderless thus do not hold up transfers for ever."""
+        """This is true during a wave of elections, in which no leaderships are returned to
+        preferred replicas: many Raft groups have no leader, and their number is falling. It has to
+        fall, so that groups that stay leaderless do not block transfers for ever."""
         self._first_led: dict[Group, int] = {}
         """This maps each new partition that this broker leads, but that prefers another, to the
         time of the election."""
@@ -150,13 +152,14 @@ class PreferredLeaders:
                 group.campaign(now_us)
 
     def _likely_preferred(self, group: Group) -> ReplicaId | None:
-        """Return the Raft group's preferred replica, or else its first voter. After a start, the
-        image lacks the newer partitions until there is a controller."""
+        """Return the Raft group's preferred replica, or its first voter if that is unknown. After a
+        start, this broker's metadata lacks the newer partitions until a controller is elected."""
         return self._preferred(group.id) or next(iter(group.node.configuration.voters), None)
 
     def _check_returned(self) -> None:
-        """Return leaderships to reconnected brokers, and hand over those of new partitions. This
-        repeats until none is left, or until the periodic check takes over."""
+        """Transfer leaderships to preferred replicas ahead of the periodic check, for brokers that
+        have just reconnected and for new partitions. This reschedules itself until none is left, or
+        until the periodic check takes over."""
         now_us = self._reactor.now_us()
         if self._returned and now_us >= self._scan_us:
             self._scan(now_us)
@@ -245,8 +248,9 @@ def obstacle(
     *,
     may_drain: bool = False,
 ) -> str | None:
-    """Return why `target` cannot take over the Raft group from this leader, or None if it can. With
-    `may_drain`, the target only has to win an election, and may hand over again."""
+    """Return why the replica `target` cannot take over the Raft group's leadership, or None if it
+    can. With `may_drain`, a target qualifies even if its disk is full or its broker is giving up
+    its leaderships: it only has to win the election."""
 
     def is_close(engine: Engine, group: Group, progress: Progress) -> bool:
         is_streaming = progress.state is ProgressState.REPLICATE

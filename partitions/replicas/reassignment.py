@@ -1,18 +1,20 @@
-"""Moves the partitions that are led here to their new assignments.
+"""Carries out partition reassignments for the partitions that this broker leads.
 
-    has_joined  [[group, assignment epoch], ...]  ->  [whether it may be added, ...]
-
-The controller only records the target. The leader changes the members of the partition's Raft group
-step by step (`raftlog.engine.reconfiguration`), and reports when that is complete. Then the brokers
-that are not assigned any more delete their replicas. A new leader continues where the last one
-stopped.
+The controller only records the target assignment. The leader changes the members of the partition's
+Raft group step by step (`raftlog.engine.reconfiguration`), and reports when that is complete. Then
+the brokers that are not assigned any more delete their replicas. A new leader continues where the
+last one stopped.
 
 A broker may get a partition back whose replica it has deleted. The leader must never assume that
 the new replica has what the former one acknowledged. Two rules ensure that:
 
 - The leader adds a replica only after its broker has confirmed that the replica is the one for the
-  new assignment (`has_joined`).
+  new assignment.
 - It does so in a later term than that of the last completed reassignment.
+
+The leader asks for that confirmation with this call:
+
+    has_joined  [[group, assignment epoch], ...]  ->  [whether it may be added, ...]
 """
 
 from __future__ import annotations
@@ -101,7 +103,8 @@ class Reassignments:
         on_answer(RpcAnswer([self._manager.has_joined(*each) for each in questions]))
 
     def ask(self, question: _Question) -> None:
-        """Ask a broker whether it has a replica, together with the other questions of a pass."""
+        """Queue the question whether a broker has created its replica for a reassignment. The
+        questions from one iteration of the event loop are sent together."""
         if not self._questions:
             self.reactor.call_soon(self._send)
         self._questions.setdefault(question.node, []).append(question)
@@ -152,10 +155,11 @@ class _Move:
         self._task.run()
 
     def _check(self) -> None:
-        """Catch up with the controller's metadata, and then begin.
+        """Bring this broker's metadata up to date with the controller, and then begin the
+        reassignment.
 
-        The target might otherwise be outdated: a later assignment could be complete, and brokers
-        delete replicas after that.
+        The target assignment might otherwise be outdated: a later one could be complete, and
+        brokers delete replicas after that.
         """
         if self._timer is not None:
             self._timer.cancel()
@@ -204,8 +208,9 @@ class _Move:
             self._later(self._begin)
 
     def _begin_at_once(self) -> None:
-        """Skip the pause once the last new replica is confirmed, because others wait for its
-        catch-up slot (`catch_up`)."""
+        """Continue the reassignment without waiting for its retry timer, if all brokers have
+        confirmed their new replicas. A broker lets only a few replicas catch up at once
+        (`catch_up`), so a delay would hold up other partitions."""
         if not self._stopped and self._timer is not None and not any(self._missing()):
             self._timer.cancel()
             self._begin()

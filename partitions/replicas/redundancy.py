@@ -218,8 +218,9 @@ class Redundancy:
     def _risks(
         self, nodes: Collection[int], machine: Collection[int], answers: dict[int, RpcAnswer]
     ) -> list[StopRisk]:
-        """Combine the brokers' answers into risks. A Raft group with a replica on `nodes` is at
-        risk unless its leader has answered that it is not."""
+        """Combine the brokers' answers into the list of Raft groups that could become unwritable if
+        the brokers `nodes` stopped. A group with a replica on `nodes` is listed unless its leader
+        has answered that it can do without them."""
         image = self._image()
         is_mixed = any(answer.error == UNSUPPORTED for answer in answers.values())
         unknown = RiskCause.EARLIER_RELEASE if is_mixed else RiskCause.NO_LEADER
@@ -295,11 +296,12 @@ class Redundancy:
 def _why_too_few(
     voters: Collection[ReplicaId], minimum: int, nodes: Collection[int], machine: Collection[int]
 ) -> RiskCause:
-    """Tell whether a Raft group has too few replicas to spare any, or only too few for `nodes` to
-    stop together.
+    """Classify why a Raft group cannot spare the brokers `nodes`: it has too few replicas anyway
+    (TOO_FEW_REPLICAS), or only if they all stop at once (STOPPED_TOGETHER).
 
-    A group that keeps its majority, or its `minimum` in sync, while one machine stops at a time is
-    not unreplicated. So its risk must not be ignored along with those that are.
+    The latter applies if the group would keep its majority, or `minimum` replicas in sync, were
+    only the brokers `machine` to stop. An operator who chooses to ignore unreplicated partitions
+    must still learn of such a group.
     """
     alone, together = (sum(each.node not in out for each in voters) for out in (machine, nodes))
     majority = len(voters) // 2 + 1

@@ -88,7 +88,8 @@ def _tell_if_done(on_done: Callable[[bool], None], result: Outcome) -> None:
 
 
 class PartitionReplica:
-    """Implements `interface.Replica` for handlers and `engine.Application` for the group."""
+    """One partition's replica on this broker. It serves request handlers as an `interface.Replica`,
+    and is the state machine (`engine.Application`) of the partition's Raft group."""
 
     __slots__ = (
         "_admitted",
@@ -141,8 +142,8 @@ class PartitionReplica:
         self.delay_partition: DelayHooks | None = None
         self.group_handle: Group
         self._admitted: tuple[PartitionWriter, ...] = ()
-        """These writers have passed the checks of the topic's kind and state, and skip them until
-        either changes."""
+        """These kinds of writers are known to be allowed to append, given the topic's kind and
+        state. They skip that check until either changes."""
         self._closed_until_us = 0
         self._reactor = reactor
         self._insync = insync
@@ -210,8 +211,9 @@ class PartitionReplica:
 
     @property
     def state(self) -> TopicState:
-        """The state that decides who may append. It is the one in the topic's settings, except
-        while this replica is becoming a delay topic, or has finished its restore."""
+        """The topic's state, which decides who may append. It is taken from the topic's settings,
+        with two exceptions: it is CLOSING or OPENING while the topic is being converted to a delay
+        topic, and OPEN once this replica has finished its restore."""
         if self.delay_partition is None:
             if self.config.kind is DELAY_TOPIC:
                 return OPENING
@@ -314,8 +316,9 @@ class PartitionReplica:
     def write_state_control(
         self, kind: int, data: bytes, on_done: Callable[[bool], None] | None
     ) -> None:
-        """Propose a control entry that records state of a delay topic. `on_done` runs once, later,
-        with True if the entry is committed. Raises KafkaError if it cannot be proposed."""
+        """Propose a Raft entry without records that stores part of a delay topic's state, such as
+        its delivery progress. `on_done` runs once, later, with True if the entry is committed.
+        Raises KafkaError if it cannot be proposed."""
         self._check_leader()
         if self._guard.low and not self._guard.has_space_to_roll():
             raise KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, "the disk of its leader is full")
@@ -536,11 +539,12 @@ class PartitionReplica:
                 self._offer(encode_clock(clock))
 
     def _offer(self, control: bytes) -> None:
-        """Propose a control entry if possible, and ignore a refusal, since the next periodic check
-        repeats it.
+        """Propose a control entry (a Raft entry without records, such as a new log start offset) if
+        this replica leads. A failure is ignored, since the periodic check that wants the entry
+        proposes it again.
 
-        The entry is skipped if one of its kind is uncommitted, except in a delay topic, which may
-        request a trim only once.
+        The entry is skipped if one of its kind is still uncommitted, except in a delay topic, which
+        may request a new log start offset only once.
         """
         pending = self.log.states.controls
         if self.is_leader and (
@@ -608,9 +612,9 @@ class PartitionReplica:
         self._propose(EntryKind.CONTROL, 0, encode_tiering(control), done)
 
     def commit_log_start(self, on_done: Callable[[bool], None]) -> None:
-        """Propose this replica's log start offset to all replicas, since `trim_here` may have
-        moved it only here. `on_done` runs once, later, with True if that is committed. Raises
-        KafkaError."""
+        """Replicate this leader's log start offset through Raft, since `trim_here` may have
+        advanced it on this replica alone. `on_done` runs once, later, with True if the entry is
+        committed. Raises KafkaError."""
         self._check_leader()
         payload = encode_trim(self.log.log_start_offset)
         self._propose(EntryKind.CONTROL, 0, payload, lambda result: on_done(result is Outcome.DONE))
@@ -666,8 +670,8 @@ class PartitionReplica:
         return adopted
 
     def release_snapshot(self) -> None:
-        """Release the files of the log's Raft snapshot for deletion, unless a follower is receiving
-        it."""
+        """Allow the files that were kept for sending a Raft snapshot to be deleted, unless a
+        follower is still receiving a snapshot."""
         states = [each.state for each in self.group_handle.node.progress.values()]
         if ProgressState.SNAPSHOT not in states:
             self.log.snapshot_sent()
@@ -788,7 +792,8 @@ class PartitionReplica:
         itself."""
 
     def committed(self, index: int, offset: int) -> None:
-        """Move the high watermark and carry out committed trims."""
+        """Advance the high watermark to `offset`, and apply the changes of the log start offset
+        that are now committed."""
         self.high_watermark = max(offset, self.high_watermark)
         before = self.log.snapshot() if self.log.states.controls.first_index else None
         self.log.committed(index, offset)
@@ -797,8 +802,8 @@ class PartitionReplica:
         self._watchers.wake()
 
     def _note_snapshot(self, before: SnapshotMeta) -> None:
-        """Tell the Raft core if a trim or a compaction has moved the log's snapshot on from
-        `before`."""
+        """Tell the Raft core if the log's snapshot is no longer `before`, because the log start
+        offset has advanced or a compaction has finished."""
         after = self.log.snapshot()
         if after is not before:
             self.group_handle.node.snapshot_taken(after)

@@ -51,10 +51,11 @@ class SyncWatch:
         self.is_slow = self.is_suspect = self.stalls = self.hangs = False
         self.average_us = 0
         self._overdue_us = 0
-        """This is how long the running sync had taken at the last check, or 0 if that was within
-        the limit."""
+        """This is how long the fsync in progress had taken at the last check, or 0 if that was
+        within the latency limit."""
         self._since_us: int | None = None
-        """Since this time, the syncs have contradicted `is_slow`. It is None while they agree."""
+        """Since this time, the measured fsync latency has disagreed with the current verdict
+        `is_slow`, which flips if that lasts. It is None while they agree."""
         self._seen = HistogramCounts()
 
     def check(
@@ -106,7 +107,9 @@ class SlowDisk:
         limit_us: Callable[[], int],
         changed: Callable[[], None],
     ) -> None:
-        """`changed` is called when `hands_over` or `hangs` changes."""
+        """`limit_us()` returns the fsync latency above which the disk is slow. `changed` is called
+        when this broker starts or stops giving up leaderships because of its disk (`hands_over`),
+        or when the disk starts or stops hanging (`hangs`)."""
         self._reactor = reactor
         self._rpc = rpc
         self._engine = engine
@@ -117,8 +120,8 @@ class SlowDisk:
         """This maps each peer to the time when it last reported that its disk is slow."""
         self._stalling: dict[int, bool] = {}
         self._synced_bytes, self._progress_us = 0, reactor.now_us()
-        """These are the total bytes of segments synced, and the last time that the total grew or no
-        write waited for it."""
+        """These detect a stuck fsync of segment files. They are the total bytes synced so far, and
+        the last time at which that total grew or no write was waiting for such a sync."""
         self.hands_over = False
         """This is true while the disk is so slow that other brokers should take over the
         leaderships."""

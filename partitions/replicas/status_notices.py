@@ -22,7 +22,8 @@ _STATUS: Final = Struct(NodeStatus, tuple([(name, BOOL) for name in NodeStatus._
 
 
 class StatusNotices:
-    """Keeps `PeerReachability.status` up to date, for this broker and for its peers."""
+    """Announces to the other brokers whether this one is shutting down or has disk trouble, and
+    records their announcements in `PeerReachability.status`."""
 
     def __init__(self, rpc: Rpc, engine: Engine, changed: Callable[[], None]) -> None:
         """`changed` is called when a peer's status has changed, or the peer has disconnected."""

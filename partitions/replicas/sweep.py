@@ -17,7 +17,8 @@ from raftlog.thresholds import threshold
 
 REPLICAS_PER_TURN = threshold(250, tiny=(1, 3))
 PAUSE_US = 1_000
-"""A sweep leaves the event loop to others for this long between two batches of replicas."""
+"""A periodic job that visits all replicas pauses this long between two batches of them, so that the
+event loop can do other work."""
 
 
 class Sweep:
@@ -41,8 +42,9 @@ class Sweep:
         self._waiting: deque[PartitionReplica] = deque()
 
     def begin(self, replicas: Iterable[PartitionReplica]) -> None:
-        """Start to visit `replicas`, the first batch at once. If a sweep is under way, it continues
-        instead, or frequent sweeps would never reach the last replicas."""
+        """Start calling the visitor function for each of `replicas`, the first batch at once. The
+        call is ignored if an earlier round is unfinished, since frequent restarts would never reach
+        the last replicas."""
         if not self._waiting:
             self._waiting.extend(replicas)
             self._visit_some()

@@ -23,8 +23,8 @@ class PartitionTiers(NamedTuple):
     """If the next upload waits for a transaction to end, this is that transaction's first
     offset."""
     stop: dict[str, Any] | None
-    """If the leader has stopped uploading and removing objects, these fields of `claim.UploadStop`
-    say why."""
+    """If the leader has stopped uploading to and deleting from tiered storage, this says why, with
+    the fields of `claim.UploadStop`. Otherwise it is None."""
     pending_bytes: int
     """This many bytes are not uploaded yet, including the active segment."""
     pending_seconds: int
@@ -46,4 +46,5 @@ class TakeOver(NamedTuple):
     be running."""
     is_done: bool
     deleted_topics: list[str]
-    """The cluster that owns the object store removes the objects of these deleted topics."""
+    """These topics are deleted in this cluster, but may still have data in the object store. The
+    cluster removes that data once it owns the store."""

@@ -43,11 +43,14 @@ class TimeKeeper:
         """These replicas may have a file whose timestamps need a check. The first one is being
         checked now."""
         self._found: list[PartitionReplica] = []
-        """The running sweep has found a file to check in each of these replicas."""
+        """The current scan of all replicas has found a file in each of these whose record
+        timestamps have to be verified."""
         self._sweep = Sweep(reactor, "timestamps", self._visit, partial(self._go_on, self._begin))
 
     def check(self) -> None:
-        """Start a sweep over all running replicas. The broker calls this periodically."""
+        """Start a scan of all running replicas, which expires idle producers, rolls segments
+        without timestamps, and finds files whose timestamps have to be verified. The broker calls
+        this periodically."""
         self._sweep.begin(self._manager.running())
 
     def _visit(self, replica: PartitionReplica) -> None:
@@ -76,11 +79,12 @@ class TimeKeeper:
             self._waiting.clear()
 
     def _next_file(self, replica: PartitionReplica) -> BatchFile | None:
-        """Return the replica's oldest file whose timestamps have to be checked or saved, or None.
+        """Return the replica's oldest file whose batch headers have yet to be verified against its
+        records' timestamps, or whose result has yet to be saved. Return None if there is none.
 
-        A compacted file has no place for the result: if its headers hide the true timestamps, a
-        compaction rewrites it. Segments save their results only after that. So once a segment has,
-        compacted files are checked only before retention would delete them.
+        Only segments can save a result. A compacted file with wrong headers is instead rewritten by
+        a compaction, and segments save their results only after that. So once a segment has saved
+        one, compacted files are verified only before retention would delete them.
         """
         if not self._manager.is_steady(replica):
             return None

@@ -40,7 +40,7 @@ class WaitingRecord(NamedTuple):
     due_ms: int
     offset: int
     body: bytes
-    """This is the encoded key, value and headers, as `batches.delivery_batch` takes them."""
+    """This is the record's key, value and headers, encoded as in a Kafka record batch."""
     origin: bytes
     """This identifies the producer's batch, so it is equal for records that arrived together."""
 
@@ -64,8 +64,8 @@ class Due(NamedTuple):
     """If this is set, the read stopped early, and further records may be due."""
 
     def progress(self, count: int | None = None) -> DeliveryProgress:
-        """Return the progress once the first `count` records are delivered. None means all of
-        them."""
+        """Return what the partition's delivery progress will be once the first `count` of these due
+        records are delivered. None means all of them."""
         done = self.records[:count]
         return self.before.with_step(self.horizon, done[-1][:2]) if done else self.before
 
@@ -77,8 +77,8 @@ class Counts(NamedTuple):
     overdue: int
     """This counts the waiting records whose due time has come."""
     unread: int
-    """This counts the stable offsets that the index has yet to read, which the other counts
-    omit."""
+    """This counts the offsets below the last stable offset that are not indexed yet. Their records
+    are missing from the counts of waiting and overdue records."""
 
 
 class Indexes:
@@ -135,13 +135,15 @@ class DueIndex:
         self, *, upkeep: Upkeep, log: PartitionLog, stable_offset: Callable[[], int]
     ) -> None:
         self.progress = NO_PROGRESS
-        """This is the union of all progress that was passed to `advance`."""
+        """This describes the records that delivery is done with, according to all calls of
+        `advance` so far."""
         self._upkeep = upkeep
         self._log = log
         self._stable_offset = stable_offset
         self._asked: tuple[int, int] | None = None
-        """This is the stable offset and the time of an earlier call of `due`, at which the index
-        had not caught up with the log."""
+        """This is the last stable offset and the wall-clock time at an earlier call of `due`, when
+        the index lagged behind the log. Once the index has read up to that offset, records due by
+        that time can be delivered in order."""
         self._known_ms = -1
         """The index has read all records that were stable at this wall-clock time. -1 means
         unknown."""
@@ -186,10 +188,11 @@ class DueIndex:
         return self._read(lambda end: self._due(end, now_ms, max_records, max_bytes))
 
     def covered(self, progress: DeliveryProgress) -> list[WaitingRecord] | None:
-        """Find the records of an earlier result of `due`, perhaps another leader's, again.
+        """Return the records of a delivery that was planned earlier, perhaps by another leader, or
+        None if the index is not ready.
 
-        `progress` is the progress after those records. `advance` must have been called with the
-        progress before them, and with no later one.
+        `progress` is the delivery progress after those records. `advance` must have been called
+        with the progress before them, and with no later one.
         """
         return self._read(lambda end: self._covered(end, progress))
 
@@ -216,7 +219,8 @@ class DueIndex:
         return self._read(lambda end: self._first_waiting_offset(end, cancelled))
 
     def stored_at(self, offset: int) -> WaitingRecord | None:
-        """Return the committed record at an offset, even if it is done or is a kept record's copy.
+        """Return the committed record at an offset, even if it was delivered already, or is the
+        relocated copy of a record that the target topic has refused.
 
         Return None if there is none. This reads the record's batch from the log, and raises
         CorruptLog if that is damaged.
@@ -252,8 +256,9 @@ class DueIndex:
         return None if first is None else first[0]
 
     def _horizon(self, end: int) -> tuple[DeliveryProgress, int]:
-        """Return the progress that the next step extends, and the offset below which it takes
-        records."""
+        """Return the delivery progress from which the next delivery continues, and the offset below
+        which it may take records. That offset is `end`, unless newer records must wait so that the
+        progress stays small."""
         progress = self.progress
         # The progress must stay small. At STEPS_MAX, join the steps that no waiting record
         # separates. If none can be joined, hold the horizon until delivery has passed a cursor.
@@ -288,10 +293,12 @@ class DueIndex:
         return records
 
     def _ordered_until(self, end: int, now_ms: int) -> int:
-        """Return the time up to which records can be delivered in the right order.
+        """Return the latest due time up to which records can be delivered in the right order. The
+        index has read the log up to offset `end`.
 
         A record that the index has not read yet may be due before those that it has read. So while
-        the index lags behind the log, only a time counts whose stable records it has all read.
+        the index lags behind the log, the result is an earlier time: one at which the last stable
+        offset was no higher than `end`.
         """
         stable = self._stable_offset()
         if end >= stable:

@@ -30,8 +30,9 @@ class IndexLimits:
     Until then, a restart has to read them from the log again."""
     page_records: int = field(default_factory=lambda: PAGE_RECORDS)
     chunk_bytes: int = field(default_factory=lambda: CHUNK_BYTES)
-    """An index file is read in pages of `page_records` keys, and in chunks of bodies of this
-    size."""
+    """An index file stores the records' contents (key, value and headers) in chunks of about this
+    size, and is read one chunk at a time. Their due times and offsets are read in pages of
+    `page_records`."""
     merged_runs: int = field(default_factory=lambda: MERGED_RUNS)
     """This many adjacent index files (runs) of one level are merged into one of the next level."""
     write_bytes: int = field(default_factory=lambda: WRITE_BYTES)

@@ -17,7 +17,8 @@ class DelayLogReader:
     """Reads a delay topic's log a bounded amount at a time, and can pause inside a batch."""
 
     def __init__(self, log: PartitionLog, offset: int, *, with_copies: bool = False) -> None:
-        """The copies of kept records are skipped unless `with_copies` is set."""
+        """Start reading `log` at `offset`. Records that the target topic has refused may have been
+        copied to the end of the log; these copies are skipped unless `with_copies` is set."""
         self.offset = offset
         """All records before this offset have been returned or skipped."""
         self._log = log

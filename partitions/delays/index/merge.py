@@ -14,13 +14,14 @@ from partitions.delays.progress import DeliveryProgress
 
 
 def joint_extent(runs: Sequence[IndexRun], level: int) -> Extent:
-    """Return the range of offsets of the index file that replaces these adjacent runs."""
+    """Return the range of offsets of the index file that results from merging the adjacent index
+    files `runs`."""
     return runs[-1].extent._replace(low=runs[0].extent.low, level=level)
 
 
 def mergeable(runs: Sequence[IndexRun], count: int) -> Sequence[IndexRun]:
-    """Return the last `count` adjacent runs that are on disk and of one level, or none if there are
-    not that many."""
+    """Choose index files to merge: the last `count` adjacent ones that are on disk and have been
+    merged equally often. The result is empty if there are not that many."""
     found: Sequence[IndexRun] = ()
     alike: list[IndexRun] = []
     for run in runs:
@@ -37,10 +38,12 @@ class _Source:
     def __init__(self, run: IndexRun) -> None:
         self.run = run
         self.number = 0
-        """This is the number of the next record to read from the run."""
+        """This is the position, counted in records, at which the merge continues to read this input
+        file."""
         self.entries: list[Entry] = []
         self.half = 0
-        """The run's next chunk is read when at most this many entries are left in the buffer."""
+        """The next chunk of this input file is read when at most this many of its records are left
+        in the merge's buffer."""
 
 
 class Merge:
@@ -54,16 +57,18 @@ class Merge:
         self._limits = limits
         self._sources = [_Source(run) for run in runs]
         self._low = list(self._sources)
-        """These input runs need their next chunk before more can be written."""
+        """The next chunk of each of these input files has to be read before the merge can write
+        more."""
 
     @property
     def is_complete(self) -> bool:
-        """Return whether all records of the input runs have been passed to the writer."""
+        """Return whether the merge has passed all records of its input files to the writer of the
+        output file."""
         return not self._sources
 
     def turn(self, progress: DeliveryProgress) -> None:
-        """Merge a bounded number of records. After WouldBlock, the next call resumes at the same
-        place."""
+        """Merge a limited number of records from the input files, and drop those that `progress`
+        marks as delivered. If a read raises WouldBlock, the next call resumes at the same place."""
         records, size = 2 * self._limits.turn_records, 2 * self._limits.turn_bytes
         while self._sources and records > 0 and size > 0:
             if not self._low:

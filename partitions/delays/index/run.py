@@ -1,8 +1,8 @@
-"""Reads one *run*, a file of a delay topic's index. Pages and chunks go through the broker's cache.
+"""Reads one file of a delay topic's index, called a *run*, through the broker's cache.
 
-A run never changes: which of its records still wait follows from the progress that each read is
-given. Progress only grows, so a run can remember its first waiting record. Reads may raise
-WouldBlock and RunDamaged.
+A run never changes. Each read is given the partition's delivery progress, which tells which of the
+run's records still wait. Progress only grows, so a run can remember its first waiting record. Reads
+may raise WouldBlock and RunDamaged.
 """
 
 from __future__ import annotations
@@ -31,8 +31,8 @@ from raftlog.errors import CorruptLog
 from raftlog.thresholds import threshold
 
 Found = tuple[int, int, int, Callable[[int], bytes]]
-"""A search yields a record's due time, its offset, its number in the run, and a function that
-returns the body for that number."""
+"""A search of an index file yields a record's due time, its offset, its position in the file
+(counted in records), and a function that loads the record's bytes given that position."""
 
 _SEARCHED_PER_TURN = threshold(4, tiny=(2,))
 """A search that skips cancelled records reads this many pages before it yields to the event loop.
@@ -64,20 +64,23 @@ class IndexRun:
         self.unwritten: bytes | None = None
         """This holds the file's content until it is on disk, and is None afterwards."""
         self.replaces: list[str] = []
-        """These older index files are deleted once this run's file is on disk."""
+        """These older index files, which this one replaces, are deleted once it is on disk."""
         self._files = files
         self._pages = pages
         self._id = object()
         self._least_from = list(accumulate([page.least for page in reversed(pages)], min))[::-1]
-        """For each page, this has the lowest offset in that page and all later ones."""
+        """For each page of the index file, this has the lowest record offset in that page and all
+        later ones."""
         self._greatest = max([page.greatest for page in pages], default=0)
         self._passed = 0
-        """All records of the run before this record number are done."""
+        """Delivery has gone past this many records at the start of the index file, so searches skip
+        them."""
         self._head: Key | None = None
-        """This caches the key of the first waiting record, which has the number `_passed`."""
+        """This caches the (due time, offset) of the file's first undelivered record, which is at
+        position `_passed`."""
         self._tallies: dict[int, tuple[int, int, int]] = {}
-        """For pages that a horizon divides, this caches the horizon, the number of waiting records
-        and their lowest offset."""
+        """This caches results for the pages in which only the records below some offset are
+        delivered: that offset, the number of undelivered records, and their lowest offset."""
         self._firsts: dict[int, Key | None] = {}
         """This caches, by page, the key of the waiting record with the lowest offset. It is None
         for pages whose records are all done or cancelled."""
@@ -95,14 +98,15 @@ class IndexRun:
         return cls(files, path, extent, decode_directory(data))
 
     def is_finished(self, progress: DeliveryProgress) -> bool:
-        """Return whether all the run's records are known to be done, without reading the file."""
+        """Return whether `progress` shows that delivery has gone past all records in this index
+        file. The file is not read, so False may also mean unknown."""
         if self._passed == self.count:
             return True
         return self._greatest < progress.done_below(self._pages[-1].last)
 
     def head(self, progress: DeliveryProgress) -> Key | None:
-        """Return the due time and offset of the run's first waiting record, or None if none
-        waits."""
+        """Return the due time and offset of the first undelivered record in this index file, or
+        None if there is none."""
         if self._head is None or progress.is_done(*self._head):
             found = next(self._search(progress, FIRST_KEY, UNBOUNDED), None)
             self._head, self._passed = (
@@ -113,7 +117,9 @@ class IndexRun:
     def waiting(
         self, progress: DeliveryProgress, after: Key, below: int, cancelled: Collection[int] = ()
     ) -> Iterator[Found]:
-        """Yield the waiting records with keys after `after` and offsets below `below`, in order."""
+        """Yield this index file's records that are neither delivered nor cancelled, in order of
+        (due time, offset). Only those that sort after `after`, and have offsets below `below`, are
+        included."""
         head = self.head(progress)
         if head is None:
             return
@@ -128,8 +134,8 @@ class IndexRun:
     def _uncancelled(
         self, progress: DeliveryProgress, after: Key, cancelled: Collection[int]
     ) -> Iterator[Found]:
-        """Yield the waiting records that are not cancelled. A page that has none is read only
-        once."""
+        """Yield this index file's records after the (due time, offset) `after` that are neither
+        delivered nor cancelled. A page without any is remembered, and not read again."""
         reads = 0
         for number in self._pages_after(after):
             page = self._pages[number]
@@ -167,7 +173,8 @@ class IndexRun:
                         yield dues[at], offsets[at], page.start + at, body
 
     def body(self, number: int) -> bytes:
-        """Return the stored origin and body of the run's record with this number."""
+        """Return the stored bytes of the record at position `number` in this index file: the codec
+        and base offset of its original batch, and then its key, value and headers."""
         page = self._pages[self._page_of(number)]
         keys = self._keys(page)
         at = bisect_right(keys.chunk_stops, number)
@@ -175,8 +182,9 @@ class IndexRun:
         return self._files.tables.get(name, lambda: self._chunk(page, keys, at)).body(number)
 
     def chunk_entries(self, number: int, progress: DeliveryProgress) -> tuple[list[Entry], int]:
-        """Return the waiting records of the chunk that begins at record `number`, and the number at
-        which the next chunk begins. Merges read a run this way."""
+        """Read one chunk of this index file for a merge, starting at the record with position
+        `number`. Return its undelivered records, and the position at which the next chunk
+        begins."""
         page = self._pages[self._page_of(number)]
         if page.greatest < progress.done_below(page.last):
             return [], page.stop
@@ -189,9 +197,9 @@ class IndexRun:
         return entries, chunk.stop
 
     def tally(self, progress: DeliveryProgress) -> tuple[int, int]:
-        """Return the number of waiting records in the run, and their lowest offset.
+        """Return the number of undelivered records in this index file, and their lowest offset.
 
-        Only pages that are partly done are read, which is usually one.
+        Only pages that are partly delivered are read, which is usually one.
         """
         count, least, known = 0, UNBOUNDED, len(self._tallies)
         for number in range(self._page_of(self._passed), len(self._pages)):
@@ -222,10 +230,10 @@ class IndexRun:
         return tally
 
     def least_offset(self, progress: DeliveryProgress, cancelled: Collection[int]) -> int:
-        """Return the lowest offset that is neither done nor cancelled, or UNBOUNDED if there is
-        none.
+        """Return the lowest offset in this index file whose record is neither delivered nor
+        cancelled, or UNBOUNDED if there is none.
 
-        A page is read again only when the record that was found in it no longer waits.
+        The result for each page is cached until that record is delivered or cancelled too.
         """
         least = self.tally(progress)[1]
         if least not in cancelled:
@@ -281,10 +289,11 @@ def _count_to(keys: PageKeys, key: Key) -> int:
 def _stretches(
     page: RunPage, keys: PageKeys, progress: DeliveryProgress, start: int
 ) -> Iterator[tuple[int, int, int]]:
-    """Split the page's records from `start` on at the cursors of `progress`.
+    """Split an index page's records, from position `start` on, into ranges within which the offset
+    alone tells whether a record is delivered.
 
-    Yield (start, stop, horizon) for each stretch, whose records are done if their offsets are below
-    the horizon. Stretches that are entirely done are skipped.
+    Yield (start, stop, horizon) for each range: its records are delivered if their offsets are
+    below `horizon`. Ranges that are entirely delivered are skipped.
     """
     for horizon, cursor in reversed(progress.steps):
         stop = _count_to(keys, cursor)

@@ -51,12 +51,14 @@ class Extent(NamedTuple):
 
     low: int
     high: int
-    """The run has the records at offsets `low` to `high` - 1 that were not known to be done."""
+    """The index file covers the offsets `low` to `high` - 1 of the delay topic. It omits records
+    that delivery had already gone past when it was written."""
     epoch: int
-    """This is the leader epoch at offset `high` - 1. Two logs that agree in it agree in all earlier
-    records, so it shows whether the run belongs to this log."""
+    """This is the leader epoch at offset `high` - 1. Two logs with the same epoch there have the
+    same earlier records, so it shows whether the index file was built from this log."""
     level: int
-    """This counts how often the run's records have been merged."""
+    """This counts the merges that have led to this index file. It is 0 for a file that was written
+    from memory."""
 
 
 class RunPage(NamedTuple):
@@ -67,10 +69,12 @@ class RunPage(NamedTuple):
     last: Key
     least: int
     greatest: int
-    """`least` and `greatest` are the lowest and the highest offset in the page."""
+    """`least` and `greatest` are the lowest and the highest offset among the records in this page
+    of an index file."""
     start: int
     stop: int
-    """The page has the run's records number `start` to `stop` - 1."""
+    """This page holds the index file's records at the positions `start` to `stop` - 1, counted in
+    records."""
     file_range: FileRange
 
 
@@ -84,7 +88,8 @@ class PageKeys:
         self.offsets = numbers[count : 2 * count]
         self._chunks = numbers[2 * count :]
         self.chunk_stops = self._chunks[::_CHUNK_FIELDS]
-        """For each chunk, this has the number in the run of the first record after the chunk."""
+        """For each of the page's chunks (compressed blocks of records), this has the position in
+        the index file, counted in records, at which the chunk ends."""
         self.memory_bytes = len(data) + 600
 
     def chunk(self, at: int) -> tuple[int, FileRange]:
@@ -104,12 +109,13 @@ class RunChunk:
         self.memory_bytes = size + _ends_bytes(stop - start) + 400
 
     def body(self, number: int) -> bytes:
-        """Return the body of a record, given its number in the whole run."""
+        """Return the stored bytes of one record. `number` is its position among all records of the
+        index file, not just of this chunk."""
         at = number - self.start
         return self._data[self._ends[at] : self._ends[at + 1]]
 
     def bodies(self) -> list[bytes]:
-        """Return the bodies of all records in the chunk, in order."""
+        """Return the stored bytes of each record in this chunk of an index file, in order."""
         data = self._data
         return [data[start:end] for start, end in pairwise(self._ends)]
 
@@ -150,7 +156,8 @@ class RunWriter:
         self.size = HEADER_BYTES
         """This is the size of the file so far in bytes, including the header."""
         self.taken = HEADER_BYTES
-        """This is the file position of the bytes that `take` returns next."""
+        """The next call of `take` returns the encoded bytes that belong at this position of the
+        index file."""
         self._limits = limits
         self._output: list[bytes] = []
         self._count = 0
@@ -159,7 +166,8 @@ class RunWriter:
         self._offsets: list[int] = []
         self._chunks: list[int] = []
         self._bodies: list[bytes] = []
-        """These bodies of the current page are not in a chunk yet."""
+        """These are the contents of the records that were added to the current page, but are not
+        compressed into a chunk yet."""
 
     def add(self, entries: Sequence[Entry]) -> None:
         """Append entries, which must sort after all earlier ones."""

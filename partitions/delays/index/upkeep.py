@@ -1,10 +1,11 @@
-"""Keeps one index up to date with its log: loads, reads, writes, merges and removes runs.
+"""Keeps a delay topic's index up to date with its log: loads, writes, merges and removes the index
+files, which are called *runs*.
 
 Two tasks share the work. `_follow_log` reads the log and merges runs, in short steps that never
 wait for the disk. `_write_files` writes what these steps produce, one file operation at a time. So
 the index keeps growing in memory while its disk is slow or full, up to `IndexLimits.held_bytes`.
 
-The runs are sorted by offset, and do not overlap. The reader is at the first offset that no run
+The runs are sorted by offset, and do not overlap. The log is read from the first offset that no run
 has: usually after the last run, but in a gap between two if a run was lost.
 """
 
@@ -79,8 +80,8 @@ class IndexResources:
             _wake_all(self.readers)
 
     def make_space(self) -> None:
-        """If recent records exceed their memory limit, make the index with the most of them write a
-        run."""
+        """If the records that the broker's indexes hold only in memory exceed their limit, make the
+        index with the most of them write them to a file."""
         if self.recent_bytes > self.limits.recent_bytes:
             max(self._used, key=self._used.__getitem__).seal()
 
@@ -111,8 +112,8 @@ class Upkeep:
         self.runs: list[IndexRun] = []
         self.recent = Recent(0)
         self.done = NO_PROGRESS
-        """This covers the records that delivery has gone past, or that are below the log start
-        offset."""
+        """This describes the records that the index no longer needs: delivery has gone past them,
+        or they are below the log start offset."""
         self.problem = ""
         """This says why index files cannot be written, and is empty if they can."""
         self._shared = shared
@@ -124,13 +125,14 @@ class Upkeep:
         self._files = RunFiles(shared.files, shared.reactor, log.path)
         self._reader = DelayLogReader(log, 0)
         self._gap_end = UNBOUNDED
-        """While the reader fills a gap, this is the first offset of the next run. Otherwise it is
-        UNBOUNDED."""
+        """While the log is being reread to replace a lost index file, this is the offset at which
+        the next intact file begins. Otherwise it is UNBOUNDED."""
         self._whole_at = 0
-        """The index is usable once it has read up to this offset, the stable one when the reader
-        began."""
+        """The index can answer queries once it has read the log up to this offset, which was the
+        last stable offset when the reading began."""
         self._told_end: int | None = None
-        """This is the value that `end` had when `on_change` was last called."""
+        """This is how far the log was indexed (the property `end`) when the `on_change` callback
+        last ran."""
         self._merge: Merge | None = None
         self._phase = _Phase.LOADING
         self._retry_at_us = 0
@@ -154,8 +156,8 @@ class Upkeep:
         self._step_wanted.set()
 
     def advance(self, progress: DeliveryProgress) -> None:
-        """Drop the records that `progress` marks as done, and schedule the removal of finished
-        runs."""
+        """Drop the records that delivery has gone past according to `progress`, and schedule the
+        removal of index files that have no others."""
         self.done = self.done.union(progress)
         self.recent.drop_done(self.done)
         self._account()
@@ -163,7 +165,7 @@ class Upkeep:
             self.wake()
 
     def follow_start(self) -> None:
-        """Drop the records and the runs below the log start offset."""
+        """Drop the indexed records and the index files that are below the log start offset."""
         start = self._log.log_start_offset
         if self._phase is _Phase.CLOSED or start <= self.done.done_below(LAST_KEY):
             return
@@ -244,8 +246,8 @@ class Upkeep:
     # --- the task that writes
 
     async def _write_files(self) -> None:
-        """Write new runs and merge output. New runs go first, as they hold memory that readers wait
-        for."""
+        """Write pending index files to disk until the index is closed. New files go before the
+        output of merges, because they hold memory that is needed to index more of the log."""
         while self._phase is not _Phase.CLOSED:
             if run := next((each for each in self.runs if each.unwritten is not None), None):
                 await self._write_run(run)
@@ -268,7 +270,8 @@ class Upkeep:
             run.unwritten, run.replaces = None, []
 
     async def _write_piece(self, merge: Merge) -> None:
-        """Write what the merge has produced. The header comes last, and makes the file valid."""
+        """Write the output that a merge of index files has produced so far. The file's header is
+        written last, and makes the file valid."""
         writer = merge.writer
         header = writer.finish(merge.extent) if merge.is_complete else None
         pieces = [(writer.taken, writer.take())]
@@ -338,7 +341,7 @@ class Upkeep:
     # --- from the log to runs
 
     def _seek(self) -> None:
-        """Begin to read at the first offset that no run has."""
+        """Position the log reader at the first offset that no index file covers."""
         offset, self._gap_end = self._log.log_start_offset, UNBOUNDED
         for run in self.runs:
             if run.extent.low > offset:
@@ -370,7 +373,8 @@ class Upkeep:
         return self._reader.offset < stable
 
     def seal(self) -> None:
-        """Turn the newest records, which are only in memory, into a run, and schedule its write."""
+        """Turn the newest indexed records, which are only in memory, into a new index file, and
+        schedule its write."""
         high = min(self._reader.offset, self._gap_end)
         writer = RunWriter(self._limits)
         writer.add(self.recent.entries)
@@ -381,7 +385,8 @@ class Upkeep:
         self._account()
 
     def _add(self, writer: RunWriter, extent: Extent) -> IndexRun:
-        """Add a new run to the index. It is served from memory until its file is written."""
+        """Finish the index file that `writer` has encoded, and add it to the index. It is served
+        from memory until it is written to disk."""
         header = writer.finish(extent)
         run = IndexRun(self._shared.files, self._files.new_path(), extent, writer.pages)
         run.unwritten = header + writer.take()
@@ -397,8 +402,7 @@ class Upkeep:
     # --- fewer runs
 
     def _detach(self, runs: Sequence[IndexRun]) -> list[str]:
-        """Remove these runs from the index, and return the paths of their files without deleting
-        them."""
+        """Stop using the index files `runs`, and return their paths without deleting them."""
         if self._merge is not None and any(run in self._merge.runs for run in runs):
             self._abandon_merge()
         self.runs = [run for run in self.runs if run not in runs]
@@ -408,9 +412,11 @@ class Upkeep:
         self._files.remove(self._detach(runs))
 
     def _replace_finished(self) -> None:
-        """Replace adjacent runs whose records are all done with one empty run.
+        """Replace adjacent index files with one empty file, if delivery has gone past all their
+        records.
 
-        Without the empty run, a restart would read that part of the log again.
+        The empty file records that their offsets are covered. Without it, a restart would read that
+        part of the log again.
         """
         groups: list[list[IndexRun]] = []
         for run in self.runs:
