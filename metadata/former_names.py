@@ -43,7 +43,10 @@ class MetadataMachine:
         from metadata.cluster.image import apply_records
 
         if entry.index != self._image.position.index + 1:
-            raise ImageError(f"entry {entry.index} does not follow {self._image.position.index}")
+            raise ImageError(
+                f"entry {entry.index} does not follow entry {self._image.position.index}, "
+                "the last one applied"
+            )
         records = decode_entry(entry.payload) if entry.kind is EntryKind.DATA else ()
         position = LogPosition(entry.index, entry.term, entry.end)
         self._image, delta = apply_records(self._image, records, position)

@@ -261,14 +261,17 @@ def _read_heartbeat_reply(view: memoryview) -> tuple[int, Message]:
 def _read_vote_request(view: memoryview) -> tuple[int, Message]:
     group, (term, last_index, last_term, flags) = _exact(view, _VOTE_REQUEST_BODY)
     if flags > 3 or last_term > term:
-        raise PeerFault(f"vote request with flags {flags}, last term {last_term} of term {term}")
+        raise PeerFault(
+            f"vote request with flags {flags}, last term {last_term} and term {term} is invalid: "
+            "a flag is unknown, or the last term is above the term"
+        )
     return group, VoteRequest(term, last_index, last_term, bool(flags & 1), bool(flags & 2))
 
 
 def _read_vote_reply(view: memoryview) -> tuple[int, Message]:
     group, (term, flags) = _exact(view, _VOTE_REPLY_BODY)
     if flags > 3:
-        raise PeerFault(f"vote reply with flags {flags}")
+        raise PeerFault(f"vote reply with flags {flags} is invalid: a flag is unknown")
     return group, VoteReply(term, bool(flags & 1), bool(flags & 2))
 
 

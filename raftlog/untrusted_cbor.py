@@ -117,7 +117,7 @@ class CborScan:
         data = self._data
         self._items_left -= count
         if self._items_left < 0:
-            raise InvalidCbor("too many values")
+            raise InvalidCbor("the CBOR data has too many values")
         for number in range(count):
             head = data[self._at]
             kind = head >> 5
@@ -143,7 +143,7 @@ class CborScan:
             self._at += argument
             return
         if not self._depth_left:
-            raise InvalidCbor("nested too deep")
+            raise InvalidCbor("the CBOR data is nested too deeply")
         self._depth_left -= 1
         if kind == _MAP:
             self._values(2 * argument, self._text_keys_parity)

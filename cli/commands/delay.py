@@ -516,6 +516,9 @@ def _decide(
         emit_rows(output, rows, columns)
     outcomes, total = [row["outcome"] for row in rows], counted(len(rows), "record")
     if staying := outcomes.count(refused_records.STAYS):
-        raise Failed(f"{staying} of {total} could not be delivered")
+        raise Failed(f"{staying} of {total} could not be delivered to the target topic")
     if unknown := outcomes.count(refused_records.NOT_KEPT):
-        raise Failed(f"{unknown} of {total} not kept: retried or dropped before, or never refused")
+        raise Failed(
+            f"{unknown} of {total} not kept among the delay topic's refused records: "
+            "retried or dropped before, or never refused"
+        )

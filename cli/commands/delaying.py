@@ -70,7 +70,9 @@ def _delay(given: dict[str, Any]) -> DelayOptions | None:
     if after is not None and at is not None:
         raise Invalid("--delay excludes --at")
     if any(header in HEADERS for header, _ in given["headers"]):
-        raise Invalid(f"{option} excludes the headers {' and '.join(HEADERS)}")
+        raise Invalid(
+            f"{option} excludes the headers {' and '.join(HEADERS)}: give either it or a header"
+        )
     if not value:
         raise Invalid(f"{option} is empty")
     try:

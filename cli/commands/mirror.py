@@ -262,7 +262,7 @@ def promote(
     if not done.obstacles:
         return
     if done.is_open:
-        raise Differs("the topics are open, but may lack what is named above")
+        raise Differs("the topics are open for producers, but may lack what is named above")
     if done.is_split:
         raise Failed(
             "a delay topic and its target belong together, and nothing was opened",

@@ -370,7 +370,10 @@ def reader(
     if form == "text":
         return schema_records(source, how, schemas) if schemas else text_records(source, how)
     if how != TextOptions():
-        raise Invalid("with --input json the lines determine keys, encodings and nulls")
+        raise Invalid(
+            "with --input json the lines determine keys, encodings and nulls: "
+            "leave out the options that set them"
+        )
     return json_records(source, schemas or {})
 
 

@@ -469,7 +469,7 @@ def delete(
             raise
         if not permanent:
             again = hint("quorate schema list --deleted", subject)
-            raise Failed(f"it is already deleted; see {again}") from None
+            raise Failed(f"this subject or version is already deleted; see {again}") from None
     if permanent:
         versions = client.delete(subject, version, permanent=True)
     outcome = "deleted permanently" if permanent else "deleted"

@@ -119,7 +119,9 @@ def sql(
     if file is not None and not is_given("output"):
         output = file.suffix.lower().removeprefix(".")
     if file is not None and output not in _OF_FILES:
-        raise Invalid("--file needs the suffix .parquet, .csv or .json, or such an --output")
+        raise Invalid(
+            "--file needs the suffix .parquet, .csv or .json, or --output parquet, csv or json"
+        )
     if file is None and output == "parquet":
         raise Invalid("--output parquet needs --file")
     if spreadsheet and output != "csv":

@@ -135,7 +135,9 @@ def format_(
     if config is None and (data is None or node_id is None):
         raise Invalid("give --config, or both --data-dir and --node-id")
     if standalone and (config is None or voter_texts or directory_id):
-        raise Invalid("--standalone needs --config, and no voters or ids")
+        raise Invalid(
+            "--standalone needs --config, and cannot be combined with --voter or --directory-id"
+        )
     voters, joins = parse_voters(",".join(voter_texts)) if voter_texts else (), False
     if config is not None:
         settings = load(config, (), workers)

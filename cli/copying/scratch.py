@@ -52,4 +52,6 @@ class ScratchFile:
             return os.pread(self._file.fileno(), length, position + _LENGTH_BYTES)
         except OSError as error:
             folder = tempfile.gettempdir()
-            raise CopyUnavailable(f"a temporary file in {folder}: {error.strerror}") from error
+            raise CopyUnavailable(
+                f"cannot read a temporary file in {folder}: {error.strerror}"
+            ) from error

@@ -131,7 +131,7 @@ class BrokersStore:
         try:
             saved = snapshots.read(data)
         except ValueError as error:
-            raise Unavailable(f"its snapshot could not be read back: {error}") from error
+            raise Unavailable(f"the store's snapshot could not be read back: {error}") from error
         if await store.users() or await store.roles():
             found = StoreBackup(data, has_credentials=True)
             if not self._with_users:

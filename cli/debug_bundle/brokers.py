@@ -123,7 +123,10 @@ async def _cluster(asked: QueriedBroker, client: Client, address: Address) -> di
 async def _settings(asked: QueriedBroker, client: Client, address: Address) -> list[SettingValue]:
     """Return the broker's settings that are not defaults, with secrets redacted."""
     if asked.node is None:
-        raise ClientError("its broker id is unknown", FailureStage.NO_RESPONSE)
+        raise ClientError(
+            "the settings cannot be requested, because the broker id is unknown",
+            FailureStage.NO_RESPONSE,
+        )
     found = await given(client, BROKER, [str(asked.node)], address)
     return [_hidden(row) for rows in found.values() for row in rows]
 

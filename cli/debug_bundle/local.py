@@ -58,7 +58,9 @@ def _directory(contents: BundleContents, below: str, data: Path) -> None:
             continue  # a broker that never connected to another has no such file
         try:
             if (data / name).is_symlink():
-                raise ValueError("a symbolic link, which may point to any file")
+                raise ValueError(
+                    "the file is left out: it is a symbolic link, which may point to any file"
+                )
             contents.add(f"{below}/{name}", _read(data / name, IDENTITY_BYTES_MAX))
         except (OSError, ValueError) as error:
             contents.miss(f"{below}/{name}", _reason(data / name, error))
@@ -142,7 +144,7 @@ def tail(log: Path, most: int = LOG_BYTES_MAX) -> tuple[bytes, int]:
     """
     for above in Path(os.path.realpath(log)).parents:
         if (above / FILE_NAME).exists() or (above / f"{WAL}.used").exists():
-            raise ValueError(f"a file in the data directory {above}, not a log")
+            raise ValueError(f"this is a file in the data directory {above}, not a log")
     file = ReadOnlyFile(log)
     try:
         size = file.size()
@@ -150,7 +152,7 @@ def tail(log: Path, most: int = LOG_BYTES_MAX) -> tuple[bytes, int]:
     finally:
         file.close()
     if b"\0" in data:
-        raise ValueError("it contains zero bytes: not a log")
+        raise ValueError("the file contains zero bytes, so it is not a log")
     if size > most:
         data = data.partition(b"\n")[2]
     return redaction.log_text(data.decode(errors="replace")).encode(), size

@@ -175,7 +175,10 @@ def create(root: Path, nodes: int, port: int) -> DevPlan:
         peer = [each + PEER_PORT_DISTANCE for each in kafka]
         admin = [each + ADMIN_PORT_DISTANCE for each in kafka]
     if set(kafka) & set(peer):
-        raise Invalid(f"at most {PEER_PORT_DISTANCE} brokers fit, or their ports would overlap")
+        raise Invalid(
+            f"{nodes} brokers are too many: at most {PEER_PORT_DISTANCE} brokers fit, "
+            "or their ports would overlap"
+        )
     if max(admin) > PORT_MAX:
         highest = PORT_MAX - ADMIN_PORT_DISTANCE - nodes + 1
         raise Invalid(

@@ -79,7 +79,9 @@ class GroupSelection:
         picked: dict[int, LocalReplica], option: str, found: list[LocalReplica], here: str
     ) -> None:
         if not found:
-            raise Invalid(f"{option}: not in this directory; {here}")
+            raise Invalid(
+                f"{option}: not in this directory, so it cannot be recovered here; {here}"
+            )
         picked.update({copy.group: copy for copy in found})
 
 

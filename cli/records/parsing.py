@@ -155,7 +155,7 @@ def _field(
     if value is not None and field in schemas:
         return schemas[field](_sources(text)[name].encode("utf-8", errors))
     if f"{field}_schema" in found and field not in schemas:
-        raise ValueError(f"its {field} was decoded with a schema: give --{field}-schema")
+        raise ValueError(f"the line's {field} was decoded with a schema: give --{field}-schema")
     if isinstance(value, str):
         return value.encode("utf-8", errors)
     if value is None or _is_encoded(value):

@@ -45,7 +45,7 @@ def _register(state: State, f: str, argument: Any, result: Any) -> State:
         case "cas":
             old, new = argument
             return new if old == state else IMPOSSIBLE
-    raise ValueError(f"a register has no {f}")
+    raise ValueError(f"a register has no {f} operation")
 
 
 def _mutex(state: State, f: str, argument: Any, result: Any) -> State:
@@ -63,7 +63,7 @@ def _mutex(state: State, f: str, argument: Any, result: Any) -> State:
             return (result, True) if fits else IMPOSSIBLE
         case "release":
             return (highest, False) if held and argument == highest else IMPOSSIBLE
-    raise ValueError(f"a mutex has no {f}")
+    raise ValueError(f"a mutex has no {f} operation")
 
 
 def _queue(state: State, f: str, argument: Any, result: Any) -> State:
@@ -74,7 +74,7 @@ def _queue(state: State, f: str, argument: Any, result: Any) -> State:
         case "dequeue":
             first = state[0] if state else None
             return state[1:] if result in (first, UNKNOWN) else IMPOSSIBLE
-    raise ValueError(f"a queue has no {f}")
+    raise ValueError(f"a queue has no {f} operation")
 
 
 REGISTER: Final = Model(

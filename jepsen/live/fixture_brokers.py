@@ -121,7 +121,10 @@ def _leader(answer: Any, topic: str, partition: int) -> int:
         raise ValueError(f"there is no topic {topic!r}, {known}")
     leaders = {each.partition_index: each.leader_id for each in topics[topic]}
     if partition not in leaders:
-        raise ValueError(f"{topic} has {len(leaders)} partitions, the first is 0")
+        raise ValueError(
+            f"there is no partition {partition}: {topic} has {len(leaders)} partitions, "
+            "the first is 0"
+        )
     return int(leaders[partition])
 
 

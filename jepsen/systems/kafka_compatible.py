@@ -108,7 +108,9 @@ class KafkaCompatible(BrokerSystem):
         if not count and "stop" not in given and given.keys() & {"kill", "pause"}:
             raise Unsuitable("The options kill and pause need stop: a child process gets signals.")
         if count and asked not in (None, count):
-            raise Unsuitable(f"The option bootstrap has {count} addresses, not {asked}.")
+            raise Unsuitable(
+                f"The option bootstrap has {count} addresses, not {asked}: give one for each node."
+            )
         cls._topic_settings()
         return count or asked or NODES
 

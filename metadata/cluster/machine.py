@@ -67,7 +67,8 @@ class MetadataStateMachine:
         check_known(image)
         if image.position.index < self._image.position.index:
             raise ImageError(
-                f"snapshot at {image.position.index} is older than {self._image.position.index}"
+                f"the snapshot at entry {image.position.index} is older than the metadata, "
+                f"which is at entry {self._image.position.index}"
             )
         self._become(image, difference(self._image, image))
 

@@ -123,8 +123,8 @@ def read(file: bytes) -> StoreMachine:
     """Load an etcd snapshot file as a store's state, without history. Raise ValueError if bad."""
     if sha256(memoryview(file)[:-DIGEST_BYTES]).digest() != file[-DIGEST_BYTES:]:
         raise ValueError(
-            "its SHA-256 is wrong or missing: it is damaged, or `etcdctl snapshot save` did not "
-            "write it"
+            "the snapshot's SHA-256 is wrong or missing: the file is damaged, "
+            "or `etcdctl snapshot save` did not write it"
         )
     buckets, machine = DatabaseReader(file), StoreMachine()
     for _, value in buckets.bucket(LEASES):

@@ -84,13 +84,18 @@ def decode_hello(body: bytes, secret: bytes) -> dict[str, Any]:
 
 def _fields(body: bytes) -> dict[str, Any]:
     if not body.startswith(MAGIC):
-        raise PeerFault("no store responds there")
+        raise PeerFault(
+            "no store responds there: the other side does not speak the store's protocol"
+        )
     try:
         fields = decode_plain(body[len(MAGIC) :], items_max=64, depth_max=4)
     except InvalidCbor as error:
         raise PeerFault(f"unreadable hello: {error}") from error
     if type(fields) is not dict or fields.get("version") != VERSION:
-        raise PeerFault(f"this release speaks version {VERSION} of the store's protocol")
+        raise PeerFault(
+            "the other side uses another protocol version: "
+            f"this release speaks version {VERSION} of the store's protocol"
+        )
     return fields
 
 

@@ -124,7 +124,10 @@ class Protection:
     def check(self, session: TlsSession, node: int = 0) -> None:
         """Raise PeerFault unless the other side has presented the certificate of a member."""
         if session.certificate() is None:
-            raise PeerFault("it has sent no certificate, or this member has no trusted_ca_file")
+            raise PeerFault(
+                "the peer cannot be verified: it has sent no certificate, "
+                "or this member has no trusted_ca_file"
+            )
         name, allowed = session.common_name(), self.tls.peer_cert_allowed_cn if self.tls else ()
         if ("URI", MEMBER_URI) not in session.alternative_names() and not (
             name and name in allowed

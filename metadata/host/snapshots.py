@@ -213,7 +213,7 @@ def _read_etcd(file: bytes) -> StoreMachine:
         from metadata.etcd.snapshots import read
     except ModuleNotFoundError as error:
         raise ValueError(
-            "it is an etcd snapshot, and reading it needs the extra `etcd`: "
+            "the file is an etcd snapshot, and reading it needs the extra `etcd`: "
             "pip install h11 hpack msgspec protobuf (docs/start/install.md)"
         ) from error
     return read(file)

@@ -175,7 +175,10 @@ class _Follower:
         view, since = self.view, trio.current_time()
         revision, _ = await self._store._read(Range(self._wanted.key, count_only=True), 0)
         if revision < view.revision:
-            raise Compacted("another store has taken the place of this one")
+            raise Compacted(
+                "another store has taken the place of this one: "
+                "its revision is lower than the view's"
+            )
         while view.revision < revision:
             events._request_progress()
             view._apply(*await events._fetch())

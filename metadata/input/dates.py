@@ -45,7 +45,7 @@ def moment_ms(text: str, now_ms: int, zone: tzinfo = UTC) -> int:
     and to times that name no zone.
     """
     if len(text) > CHARACTERS_MAX:
-        raise ValueError(f"it has more than {CHARACTERS_MAX} characters")
+        raise ValueError(f"the time has more than {CHARACTERS_MAX} characters")
     text = " ".join(text.split())
     if text.lower() == "now":
         return now_ms
@@ -63,7 +63,7 @@ def moment_ms(text: str, now_ms: int, zone: tzinfo = UTC) -> int:
     zone = UTC if re.search(r"(?i)[ 0-9](z|utc|gmt)\b", text) else zone
     since = (moment if moment.tzinfo else moment.replace(tzinfo=zone)) - _EPOCH
     if since < timedelta(0):
-        raise ValueError("it is before 1970")
+        raise ValueError("the time is before 1970")
     return since // _MILLISECOND
 
 
@@ -76,11 +76,11 @@ def iso(milliseconds: int) -> str:
 
 def _since_1970(number: int) -> int:
     if number >= _LAST_CERTAIN_MS:
-        raise ValueError(f"as milliseconds since 1970 it is after the year 2285; {_FORMS}")
+        raise ValueError(f"as milliseconds since 1970, the number is after the year 2285; {_FORMS}")
     if 0 < number < _FIRST_CERTAIN_MS:
         raise ValueError(
-            f"it is {iso(number * 1000)} as seconds since 1970, and {iso(number)} as milliseconds: "
-            "write one of these, or a duration with its unit"
+            f"the number is ambiguous: it is {iso(number * 1000)} as seconds since 1970, "
+            f"and {iso(number)} as milliseconds: write one of these, or a duration with its unit"
         )
     return number
 
@@ -121,7 +121,9 @@ def _day(text: str) -> date:
         raise ValueError(f"there is no such day; {_FORMS}")
     if len(readings) > 1:
         both = [f"{day} ({day.day} {_MONTHS[day.month - 1].title()})" for day in sorted(readings)]
-        raise ValueError(f"it can be {' or '.join(both)}: write one of these")
+        raise ValueError(
+            f"the date is ambiguous: it can be {' or '.join(both)}: write one of these"
+        )
     return readings.pop()
 
 

@@ -74,7 +74,7 @@ def duration_ms(text: str) -> Fraction:
     lengths = [_LENGTHS_MS.get(word.lower(), 0) for word in words]
     descending = lengths == sorted(set(lengths), reverse=True)
     if not parts or _PART.sub("", text) or not all(lengths) or not descending:
-        raise ValueError("a duration is like 500ms, 10s, 1h30m or 7d")
+        raise ValueError("the value cannot be parsed: a duration is like 500ms, 10s, 1h30m or 7d")
     each = [Fraction(number) * length for (number, _), length in zip(parts, lengths, strict=True)]
     return sum(each, Fraction(0))
 
@@ -83,7 +83,7 @@ def size_bytes(text: str) -> Fraction:
     """Parse a size into whole bytes. `1GB` and `1G` are 10^9; `1GiB` and `1Gi` are 2^30."""
     found = _SIZE.fullmatch(_trimmed(text))
     if found is None:
-        raise ValueError("a size is like 100kB, 512MiB or 1.5GB")
+        raise ValueError("the value cannot be parsed: a size is like 100kB, 512MiB or 1.5GB")
     number, prefix, binary, _ = found.groups()
     power = "kmgtp".index(prefix.lower()) + 1 if prefix else 0
     return Fraction(round(Fraction(number) * (1024 if binary else 1000) ** power))
@@ -97,13 +97,13 @@ def bytes_per_second(text: str) -> Fraction:
     try:
         return size_bytes(size)
     except ValueError:
-        raise ValueError("a rate is like 10MB/s or 512KiB/s") from None
+        raise ValueError("the value cannot be parsed: a rate is like 10MB/s or 512KiB/s") from None
 
 
 def _trimmed(text: str) -> str:
     """Normalize white space, such as no-break spaces from a web page, and limit the length."""
     if len(text) > CHARACTERS_MAX:
-        raise ValueError(f"it has more than {CHARACTERS_MAX} characters")
+        raise ValueError(f"the value has more than {CHARACTERS_MAX} characters")
     return " ".join(text.split())
 
 

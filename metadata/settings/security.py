@@ -57,7 +57,7 @@ def _list_of(words: tuple[str, ...]) -> SettingParser:
 
 def _words(text: str) -> tuple[str, ...]:
     if not "".join(text.split()).isprintable():
-        raise ValueError("it has control characters")
+        raise ValueError("the value has control characters: remove them")
     return tuple([part.strip() for part in text.split(",") if part.strip()])
 
 

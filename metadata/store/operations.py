@@ -363,7 +363,10 @@ def _checked_txn(fields: list[Any], nested: int, remaining: int) -> Txn:
     if nested >= NESTED_MAX:
         raise TooManyOperations(f"transactions are nested deeper than {NESTED_MAX}")
     if len(fields) != 3 or any(type(part) is not list for part in fields):
-        raise InvalidRequest("a transaction is three lists: conditions, then, otherwise")
+        raise InvalidRequest(
+            "the transaction is malformed: "
+            "a transaction is three lists: conditions, then, otherwise"
+        )
     remaining -= max(map(len, fields))
     if remaining < 0:
         raise TooManyOperations(

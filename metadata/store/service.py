@@ -233,7 +233,9 @@ class StoreService:
         """Validate a client's write, and return its session and number. Raises Refused."""
         key, operation = checked_write(write)
         if type(operation) is Range:
-            raise InvalidRequest("a read is not a write")
+            raise InvalidRequest(
+                "a read is not a write: the client sent a range read in a write request"
+            )
         if type(operation) in INTERNAL or (type(operation) is OpenSession) == bool(key[0]):
             raise InvalidRequest("a client needs a session, and may not send operations of members")
         self._member.check(operation)

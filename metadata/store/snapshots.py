@@ -54,9 +54,11 @@ def unsealed(magic: bytes, file: bytes) -> bytes:
     """Return the content of a file between `magic` and the checksum. Raises ValueError if either of
     those is wrong."""
     if not file.startswith(magic):
-        raise ValueError(f"it is not a snapshot: it does not begin with {magic.decode().strip()!r}")
+        raise ValueError(
+            f"the file is not a snapshot: it does not begin with {magic.decode().strip()!r}"
+        )
     if crc32c(file[:-CRC_BYTES]) != int.from_bytes(file[-CRC_BYTES:], "big"):
-        raise ValueError("it is damaged or truncated: its checksum is wrong")
+        raise ValueError("the file is damaged or truncated: its checksum is wrong")
     return file[len(magic) : -CRC_BYTES]
 
 

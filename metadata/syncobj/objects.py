@@ -265,7 +265,7 @@ class ObjectTable:
         try:
             taken = [(name, states.captured(o._serialize())) for name, o in self._objects.items()]
         except Exception as error:  # other threads may change it, too
-            raise CannotSave(f"the state of replicated objects: {error}") from error
+            raise CannotSave(f"the state of replicated objects cannot be saved: {error}") from error
         parts = [(OWN, own), *((REPLACE, part) for part in self._replacing)]
         return _parts(parts, taken)
 
@@ -315,7 +315,7 @@ def _parts(
             for piece in pieces:
                 yield name, piece
         except (TypeError, ValueError) as error:
-            raise CannotSave(f"the state of {name}: {error}") from error
+            raise CannotSave(f"the state of {name} cannot be saved: {error}") from error
 
 
 def _read_arguments(arguments: bytes) -> tuple[Sequence[Any], dict[str, Any]]:

@@ -78,7 +78,7 @@ def check(value: object, depth: int = DEPTH_MAX) -> None:
             "and list, dict, tuple, set, frozenset and deque of these"
         )
     if not depth:
-        raise ValueError(f"nested deeper than {DEPTH_MAX}, or part of itself")
+        raise ValueError(f"the value is nested deeper than {DEPTH_MAX} levels, or part of itself")
     _check_all(value, depth)  # type: ignore[arg-type]
     if kind is dict:
         _check_all(value.values(), depth)  # type: ignore[attr-defined]
@@ -147,7 +147,7 @@ class _Scan(CborScan):
         elif head in _FLOAT_BYTES:
             self._at += 1 + _FLOAT_BYTES[head]
         else:
-            raise InvalidCbor("a simple value that Python does not have")
+            raise InvalidCbor("the CBOR data has a simple value that Python does not have")
 
     def _tag(self, head: int) -> None:
         tag = self._argument(head & 31)
@@ -157,7 +157,7 @@ class _Scan(CborScan):
         if self._bignums > BIGNUMS_MAX:
             raise InvalidCbor(f"more than {BIGNUMS_MAX} numbers of over 64 bits")
         if not self._depth_left:
-            raise InvalidCbor("nested too deep")
+            raise InvalidCbor("the CBOR data is nested too deeply")
         self._depth_left -= 1
         self._values(1, -1)
         self._depth_left += 1

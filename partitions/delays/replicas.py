@@ -198,9 +198,9 @@ class DelayPartition:
         if (count := self.kept_count()) >= KEPT_MAX:
             raise KafkaError(
                 ErrorCode.POLICY_VIOLATION,
-                f"{replica.topic}-{replica.partition} keeps {count} records that its target has "
-                f"refused, and accepts new records only while it keeps fewer than {KEPT_MAX}: "
-                "use `quorate delay retry` or `drop`",
+                f"the delay topic's partition {replica.topic}-{replica.partition} keeps {count} "
+                "records that its target topic has refused, and accepts new records only "
+                f"while it keeps fewer than {KEPT_MAX}: use `quorate delay retry` or `drop`",
             )
         past_is_served = (
             writer is PartitionWriter.DELIVERY

@@ -64,7 +64,7 @@ def at_ms(value: bytes | None, is_stored: bool = False, name: str = _AT_HEADER) 
     try:
         number = _NUMBER.fullmatch(text)
         if number is not None and not is_stored and _DATE_AS_DIGITS.fullmatch(number[1]):
-            raise ValueError(f"it looks like a date and a time without a zone; {_FORMS}")
+            raise ValueError(f"the value looks like a date and a time without a zone; {_FORMS}")
         return _calendar_ms(text.upper()) if number is None else _number_ms(number)
     except ValueError as error:
         raise _refusal(name, text, error) from None
@@ -103,9 +103,11 @@ def _text(name: str, value: bytes | None) -> str:
 def _number_ms(number: re.Match[str]) -> int:
     whole = int(number[1])
     if whole >= TIME_MAX_MS:
-        raise ValueError(f"it is too large, perhaps microseconds or nanoseconds; {_FORMS}")
+        raise ValueError(f"the number is too large, perhaps microseconds or nanoseconds; {_FORMS}")
     if 0 < whole < _SECONDS_MAX:
-        raise ValueError(f"it looks like seconds since 1970 ({iso(whole * 1000)}); {_FORMS}")
+        raise ValueError(
+            f"the number looks like seconds since 1970 ({iso(whole * 1000)}); {_FORMS}"
+        )
     return whole + (1 if (number[2] or "").strip("0") else 0)
 
 
@@ -123,7 +125,7 @@ def _calendar_ms(text: str) -> int:
     rest = int(fraction[:3].ljust(3, "0")) + (1 if fraction[3:].strip("0") else 0)
     since = (moment - _EPOCH) // _MILLISECOND + rest
     if not 0 <= since < TIME_MAX_MS:
-        raise ValueError("it is before 1970 or after 2285")
+        raise ValueError("the time is before 1970 or after 2285")
     return since
 
 
@@ -133,8 +135,8 @@ def _duration_ms(text: str) -> int:
     if text.startswith("-"):
         raise ValueError("a delay cannot be negative")
     if is_bare(text):
-        raise ValueError(f"it has no unit: write {text}ms or {text}s")
+        raise ValueError(f"the delay has no unit: write {text}ms or {text}s")
     length: int = ceil(duration_ms(text))
     if length >= TIME_MAX_MS:
-        raise ValueError("it is longer than 300 years")
+        raise ValueError("the delay is longer than 300 years")
     return length

@@ -420,7 +420,9 @@ def _authorities(path: str) -> str:
     try:
         text = files.read_text(Path(path), files.CERTIFICATES)
     except files.InvalidFile as error:
-        raise ObjectStoreDenied(f"the object store's CA certificates: {error}") from None
+        raise ObjectStoreDenied(
+            f"the object store's CA certificates cannot be read: {error}"
+        ) from None
     if "-----BEGIN CERTIFICATE-----" not in text:
         raise ObjectStoreDenied(f"the object store's CA file {path} has no PEM certificate")
     return text

@@ -49,7 +49,10 @@ def ticket_of(query: str) -> int | None:
         name, _, ticket = each.partition("=")
         if name == RESERVE:
             if not _TICKET.fullmatch(ticket):
-                raise ValueError(f"{RESERVE}= needs a ticket of `quorate container can-stop`")
+                raise ValueError(
+                    f"the query parameter {RESERVE}= needs a ticket, the number with which "
+                    f"`quorate container can-stop` reserves a stop; {ticket[:40]!r} is not one"
+                )
             return int(ticket)
     return None
 

@@ -119,7 +119,7 @@ def _scan(data: bytes, count: int, found: Scanned, keys: bool, values: bool) -> 
                 found.value_starts.add(value_start := start)
         at = _skip_headers(data, at, end) if data[at] else at + 1
         if at != end or size & 1 or end > len(data):
-            raise invalid("its content does not fill its length")
+            raise invalid("the record's content does not fill its length")
         add_delta(~(delta >> 1) if delta & 1 else delta >> 1)
     return end
 
@@ -136,7 +136,7 @@ def _skip(data: bytes, at: int, least: int = -1) -> int:
     null."""
     length, at = read_varint(data, at)
     if length < least:
-        raise invalid(f"it has the length {length} inside")
+        raise invalid(f"a field of the record has the invalid length {length}")
     return at + max(length, 0)
 
 

@@ -49,7 +49,8 @@ def validate_batch(batch: memoryview, header: BatchHeader, *, from_client: bool 
     size = len(batch)
     if header.length != size - LENGTH_PREFIX_BYTES or size < HEADER_BYTES:
         raise KafkaError(
-            ErrorCode.CORRUPT_MESSAGE, f"batch length {header.length} in a batch of {size} bytes"
+            ErrorCode.CORRUPT_MESSAGE,
+            f"batch length {header.length} in the header is invalid for a batch of {size} bytes",
         )
     if crc32c(batch[ATTRIBUTES_AT:]) != header.crc:
         raise KafkaError(ErrorCode.CORRUPT_MESSAGE, "the batch's CRC does not match its content")
@@ -80,7 +81,8 @@ def _check_counts(header: BatchHeader, size: int) -> None:
     if header.last_offset_delta != count - 1:
         raise KafkaError(
             ErrorCode.INVALID_RECORD,
-            f"last offset delta {header.last_offset_delta} with records count {count}",
+            f"last offset delta {header.last_offset_delta} with records count {count} "
+            "is invalid: the delta must be one less than the count",
         )
     if not header.attributes & CODEC_MASK and count > size - HEADER_BYTES:
         raise KafkaError(
@@ -98,8 +100,8 @@ def _check_producer(header: BatchHeader) -> None:
     if header.producer_epoch < 0 or (header.base_sequence < 0 and not header.control):
         raise KafkaError(
             ErrorCode.INVALID_RECORD,
-            f"producer id {header.producer_id} with epoch {header.producer_epoch}"
-            f" and base sequence {header.base_sequence}",
+            f"producer id {header.producer_id} with epoch {header.producer_epoch} "
+            f"and base sequence {header.base_sequence} is invalid: neither may be negative",
         )
 
 

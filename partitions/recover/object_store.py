@@ -95,7 +95,7 @@ def _batches(segment: RemoteSegment, base: int, end: int, bucket: Bucket) -> Ite
     for number in range(first, chunks_of(segment.size)):
         chunk = bucket.get(segment.data_key, number * CHUNK_BYTES, CHUNK_BYTES)
         if not index.has_chunk(number, chunk):
-            raise ValueError(f"its checksum is wrong after byte {number * CHUNK_BYTES}")
+            raise ValueError(f"the object's checksum is wrong after byte {number * CHUNK_BYTES}")
         data, at, skipped = data + chunk[skipped:], 0, 0
         while at + HEADER_BYTES <= len(data):
             header = parse_header(data, at)

@@ -83,7 +83,7 @@ def decode_report(text: str, name: str) -> RecoveryReport:
     try:
         document = parse_json(text, name)
         if document["report"] != VERSION:
-            raise ValueError(f"its version is {document['report']}, not {VERSION}")
+            raise ValueError(f"the report's version is {document['report']}, not {VERSION}")
         rows = document["groups"]
         return RecoveryReport(
             decode_properties(document["properties"].encode(), name),
@@ -115,7 +115,7 @@ def _copy(row: dict[str, Any]) -> LocalReplica:
 def _numbers(row: dict[str, Any], *keys: str) -> list[int]:
     numbers = [row[key] for key in keys]
     if any(type(number) is not int or number < 0 for number in numbers):
-        raise ValueError(f"{keys} are not all numbers")
+        raise ValueError(f"the report's fields {keys} are not all numbers of 0 or more")
     return numbers
 
 

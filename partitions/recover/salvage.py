@@ -109,7 +109,7 @@ def remains_of(fs: FileSystem, wal: Wal, copy: LocalReplica, known: RecoveredGro
         if error.errno not in DENIED:
             raise
         raise Misconfigured(
-            f"its files are not damaged, but inaccessible. {describe(error)}"
+            f"the replica's files are not damaged, but inaccessible. {describe(error)}"
         ) from error
 
 

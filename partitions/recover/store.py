@@ -61,14 +61,14 @@ def saved_parts(fs: FileSystem) -> Iterator[Iterator[bytes]]:
     CorruptLog."""
     properties, overlay = read_properties(fs), OverlayFileSystem(fs)
     if not overlay.exists(WAL_DIRECTORY):
-        raise Misconfigured("it has no store: it was never started")
+        raise Misconfigured("this directory has no store: it was never started")
     found = opened(overlay, properties, WAL_SEGMENT_BYTES, (GROUP, STORE_GROUP), Random(0))
     try:
         copy = copy_of_store(ExaminedDirectory(properties, tuple(found.copies.values())))
         if copy.offline:
-            raise Misconfigured(f"its copy of the store is damaged: {copy.offline}")
+            raise Misconfigured(f"this directory's copy of the store is damaged: {copy.offline}")
         if copy is NO_COPY:
-            raise Misconfigured("it has no copy of a store")
+            raise Misconfigured("this directory has no copy of a store")
         yield parts_of_log(_log(found, copy))
     finally:
         found.close(clean=False)

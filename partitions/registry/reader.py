@@ -217,7 +217,9 @@ class RegistryReader:
             if error.code is not ErrorCode.OFFSET_OUT_OF_RANGE:
                 raise
         await self._begin_again()
-        raise ClientError.of(ErrorCode.OFFSET_NOT_AVAILABLE, "its first records were deleted")
+        raise ClientError.of(
+            ErrorCode.OFFSET_NOT_AVAILABLE, "the first records of the registry's topic were deleted"
+        )
 
     def _apply(self, part: wire.fetch.PartitionData) -> None:
         # As in a read_committed consumer: a producer's batches are skipped from the first offset of

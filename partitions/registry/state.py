@@ -277,7 +277,7 @@ class RegistryState:
         try:
             key = records.decode_key(record.key or b"")
             if key.subject and key.subject != names.within(names.DEFAULT, key.subject):
-                raise ValueError("its subject has a malformed context")
+                raise ValueError("the record's subject has a malformed context")
             if key.keytype == "SCHEMA" and (key.subject is None or key.version is None):
                 raise ValueError("the key of a schema lacks its subject or version")
             if key.seq is None or value is None or self._has_won(key, key.seq, record):

@@ -115,7 +115,8 @@ class Creation(NamedTuple):
             _, *fields = schema.unpack(raw)
         except (SchemaError, InvalidCbor) as error:
             raise CorruptLog(
-                f"a group's creation is unreadable: is it of a later release? {error}"
+                f"the record that created a Raft group is unreadable: "
+                f"is it of a later release? {error}"
             ) from error
         return cls(*fields)
 

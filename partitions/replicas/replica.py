@@ -321,7 +321,9 @@ class PartitionReplica:
         Raises KafkaError if it cannot be proposed."""
         self._check_leader()
         if self._guard.low and not self._guard.has_space_to_roll():
-            raise KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, "the disk of its leader is full")
+            raise KafkaError(
+                ErrorCode.KAFKA_STORAGE_ERROR, "the disk of the partition's leader is full"
+            )
         done = None if on_done is None else partial(_tell_if_done, on_done)
         self._propose(EntryKind.CONTROL, 0, encode_state_control(StateControl(kind, data)), done)
 

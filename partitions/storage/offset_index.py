@@ -121,7 +121,7 @@ class SparseIndex:
         if there are more timestamps than points."""
         column = array("q", data)
         if len(column) > len(self):
-            raise ValueError("there are more times than points")
+            raise ValueError("the offset index was given more timestamps than it has entries")
         if _BIG:
             column.byteswap()
         self._max_before[: len(column)] = column

@@ -281,9 +281,9 @@ def _compare(active: Segment, position: LogPosition, detail: Detail) -> None:
         return
     if (active.end_offset, active.size) != (position.offset, detail.size):
         raise CorruptLog(
-            f"{active.log_path}: it ends at offset {active.end_offset} and byte {active.size}; at "
-            f"{position.offset} and {detail.size} when entry {position.index} was made durable. "
-            "This replica must not vote"
+            f"{active.log_path}: the file ends at offset {active.end_offset} and byte "
+            f"{active.size}, but it ended at offset {position.offset} and byte {detail.size} "
+            f"when entry {position.index} was made durable. This replica must not vote"
         )
 
 

@@ -104,7 +104,7 @@ class SimCluster:
         if not self.reactor.run_until(
             lambda: result.done, limit_us=self.reactor.now_us() + limit_us
         ):
-            raise Stuck(f"not done after {limit_us / 1e6:g} s of virtual time")
+            raise Stuck(f"the coroutine is not done after {limit_us / 1e6:g} s of virtual time")
         return result.value
 
     def sleep(self, delay_us: int) -> Promise[None]:

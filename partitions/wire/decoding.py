@@ -51,7 +51,7 @@ def _bad(what: str) -> None:
 
 
 def _too_many(most: int) -> None:
-    raise TooManyElements(f"it has more than {most} elements")
+    raise TooManyElements(f"the message has more than {most} elements")
 
 
 def _repaired(data: Buffer) -> str:

@@ -302,7 +302,10 @@ class Node:
         transferred. Raises Overloaded at the limit `Timing.max_uncommitted_bytes`.
         """
         if kind != EntryKind.DATA and (kind != EntryKind.CONTROL or span):
-            raise ValueError(f"an application proposes DATA, or CONTROL without span: {kind!r}")
+            raise ValueError(
+                f"an entry of kind {kind!r} with span {span} cannot be proposed: "
+                "an application proposes DATA, or CONTROL without span"
+            )
         if span < 0:
             raise ValueError(f"span {span} is negative")
         return replication.propose(self._replica, kind, span, payload)

@@ -186,7 +186,9 @@ def _check(properties: Properties) -> None:
 
 def _check_recovery(properties: Properties) -> None:
     if properties.recovery and not _RECOVERY.fullmatch(properties.recovery):
-        raise ValueError(f"recovery {properties.recovery!r} is not number.digits")
+        raise ValueError(
+            f"the recovery id {properties.recovery!r} does not have the form number.digits"
+        )
     if len(properties.abandoned) > ABANDONED_MAX:
         raise ValueError(f"at most {ABANDONED_MAX} replicas can be abandoned")
     if properties.replica in properties.abandoned:

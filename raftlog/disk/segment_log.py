@@ -184,7 +184,9 @@ class SegmentLog:
         last = log._last
         recorded = checkpoint.position if checkpoint is not None else last
         if recorded.index == trusted == last.index and recorded != last:
-            raise CorruptLog(f"{path}: its files end at {last}, its checkpoint says {recorded}")
+            raise CorruptLog(
+                f"{path}: the log's files end at {last}, but its checkpoint says {recorded}"
+            )
         return log
 
     @staticmethod

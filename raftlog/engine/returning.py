@@ -164,7 +164,7 @@ def _restore(wal: Wal, reopener: Reopener, group: int, known: RecoveredGroup) ->
     # Unlike the preview, `wal.tail` saves the entries. Only then are the real files opened, which
     # may truncate them.
     if wal.tail(group, known) != tail:
-        raise _unproven("its last entries have changed while they were read")
+        raise _unproven("the replica's last entries have changed while they were read")
     whole = not tail.continues(known.trusted)
     with closing(reopener.reopen(fs, group, known, whole=whole)) as log:
         _complete(log, known, tail)
@@ -188,7 +188,7 @@ def _prove(reopener: Reopener, group: int, known: RecoveredGroup, tail: WalTail)
 
 def _check_term(log: GroupLog, known: RecoveredGroup) -> None:
     if log.last().term > known.hard_state.term:
-        raise _unproven(f"its log ends in term {log.last().term}, after that of its vote")
+        raise _unproven(f"the replica's log ends in term {log.last().term}, after that of its vote")
 
 
 def _complete(log: GroupLog, known: RecoveredGroup, tail: WalTail) -> None:
@@ -201,9 +201,13 @@ def _complete(log: GroupLog, known: RecoveredGroup, tail: WalTail) -> None:
             return  # a leader's snapshot has replaced them, as in `Recovered.replay`
     elif tail.last_index is not None or tail.entries:
         if not is_matched or tail.entries[-1].index < (tail.last_index or 0):
-            raise _unproven("its files do not meet the last entries of the write-ahead log")
+            raise _unproven(
+                "the replica's files do not meet the last entries of the write-ahead log"
+            )
     if end < known.trusted:
-        raise _unproven(f"its files end at entry {end}, before the checkpoint at {known.trusted}")
+        raise _unproven(
+            f"the replica's files end at entry {end}, before the checkpoint at {known.trusted}"
+        )
     for index, reason in tail.lost.items():
         if index > end:
             raise CorruptLog(reason)
@@ -218,10 +222,14 @@ def _check_uncut(fs: FileSystem, opened: FileSystem, path: str, reason: str) -> 
     `opened` shows the files as they are after the log was opened.
     """
     if cause_of(reason) is OfflineCause.CUT_BY_REPLAY:
-        raise _unproven(f"an earlier release may have cut its files, and has said: {reason}")
+        raise _unproven(
+            f"an earlier release may have cut the replica's files, and has said: {reason}"
+        )
     for name in fs.listdir(path):
         if name[0].isdigit() and _size(opened, f"{path}/{name}") < _size(fs, f"{path}/{name}"):
-            raise _unproven(f"{path}/{name} does not continue its log to the end of the file")
+            raise _unproven(
+                f"{path}/{name} does not continue the replica's log to the end of the file"
+            )
 
 
 def _unproven(text: str) -> CorruptLog:

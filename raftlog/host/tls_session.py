@@ -67,7 +67,7 @@ class TlsSession:
         `take_output` returns.
         """
         if self._server and not self.handshake_bytes and data and data[0] != HANDSHAKE_RECORD:
-            raise NotTls("it does not use TLS")
+            raise NotTls("the other side does not use TLS")
         self.handshake_bytes += len(data)
         if self.handshake_bytes > HANDSHAKE_BYTES_MAX:
             raise PeerFault(f"the TLS handshake is larger than {HANDSHAKE_BYTES_MAX} bytes")

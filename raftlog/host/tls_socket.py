@@ -80,7 +80,7 @@ class TlsSocket(socket.socket):
         to check that the port is open.
         """
         if self.session.handshake_bytes:
-            raise PeerFault("it has closed the connection during the TLS handshake")
+            raise PeerFault("the other side has closed the connection during the TLS handshake")
         raise ConnectionResetError("the connection was closed before the TLS handshake")
 
     async def _advance(self, received: bytes) -> bool:

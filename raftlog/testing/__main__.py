@@ -138,12 +138,13 @@ def _read_schedule(path: Path) -> str:
         data = file.read(SCHEDULE_MIB_MAX * 2**20 + 1)
     if len(data) > SCHEDULE_MIB_MAX * 2**20:
         raise Misconfigured(
-            f"larger than {SCHEDULE_MIB_MAX} MiB, the limit for a schedule; is it the right file?"
+            f"the file is larger than {SCHEDULE_MIB_MAX} MiB, the limit for a schedule; "
+            "is it the right file?"
         )
     try:
         return data.decode("utf-16" if data[:2] in (b"\xff\xfe", b"\xfe\xff") else "utf-8-sig")
     except UnicodeDecodeError:
-        raise Misconfigured("this is not UTF-8; is it the right file?") from None
+        raise Misconfigured("the file is not UTF-8; is it the right file?") from None
 
 
 def _replay(path: Path) -> int:
@@ -198,7 +199,9 @@ def _parser() -> argparse.ArgumentParser:
 def _seconds(text: str) -> float:
     number = float(text)
     if not 0 < number < MONTH_S:
-        raise argparse.ArgumentTypeError(f"{text}: more than 0 and less than {MONTH_S} is required")
+        raise argparse.ArgumentTypeError(
+            f"{text} is out of range: give more than 0 and less than {MONTH_S} seconds"
+        )
     return number
 
 

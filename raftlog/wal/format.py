@@ -204,13 +204,13 @@ def decode_segment_header(sector: bytes) -> WalSegmentHeader | None:
         return None
     magic, version = _SEGMENT.unpack_from(sector)[:2]
     if magic != SEGMENT_MAGIC:
-        raise ValueError("it does not begin like a write-ahead log file")
+        raise ValueError("the file does not begin like a write-ahead log file")
     layout = _VERSIONS.get(version)
     if layout is None:
         known = " and ".join(map(str, _VERSIONS))
-        raise ValueError(f"its format version is {version}, this release reads {known}")
+        raise ValueError(f"the file's format version is {version}, this release reads {known}")
     if _CRC.unpack_from(sector, layout.size)[0] != crc32c(sector[: layout.size]):
-        raise ValueError("the checksum of its header is wrong")
+        raise ValueError("the file is damaged: the checksum of its header is wrong")
     return WalSegmentHeader(*layout.unpack_from(sector)[2:])
 
 

@@ -126,7 +126,7 @@ def test_delayed_records_go_to_the_delay_topic_or_nowhere(quorate, broker, sent,
 @pytest.mark.parametrize(
     ("words", "said"),
     [
-        ("--delay 90", "--delay='90' is not allowed: it has no unit"),
+        ("--delay 90", "--delay='90' is not allowed: the delay has no unit"),
         ("--delay=", "--delay is empty"),
         ("--at 2030-01-01T09:00", "it has no time zone"),
         ("--at 1h", "--at='1h' is not allowed"),

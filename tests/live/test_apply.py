@@ -61,7 +61,10 @@ def test_dev_is_ready_with_the_file_and_schemas_are_checked_before_any_change(fi
         file.with_name("place.avsc").write_text(json.dumps(PLACE).replace('"int"', '"string"'))
         file.write_text(FILE + 'compatibility = "none"')
         refused = apply()
-        assert refused.code == 1 and "schemas.orders-value: it is not compatible" in refused.err
+        assert (
+            refused.code == 1
+            and "schemas.orders-value: the schema is not compatible" in refused.err
+        )
         file.write_text(FILE.replace("file =", 'compatibility = "none"\nfile ='))
         assert [(row["name"], row["change"]) for row in json.loads(apply().out)] == [
             *(("place", "set"), ("place", "register")),

@@ -48,7 +48,7 @@ time_limit_option: Final = partial(
 def _pairs(ctx: click.Context, param: click.Parameter, texts: Sequence[str]) -> dict[str, str]:
     pairs = [text.partition("=") for text in texts]
     if not all(name and equals for name, equals, _ in pairs):
-        raise click.BadParameter("each one has the form NAME=VALUE")
+        raise click.BadParameter("each value must have the form NAME=VALUE")
     return {name.replace("_", "-"): value for name, _, value in pairs}
 
 

@@ -31,7 +31,7 @@ def _json(ctx: click.Context, param: click.Parameter, text: str | None) -> Any:
     except (ValueError, RecursionError):
         return text
     if isinstance(value, list | dict):
-        raise click.BadParameter("it must be a number or a string")
+        raise click.BadParameter("the value must be a number or a string, not a list or an object")
     return value
 
 

@@ -278,7 +278,10 @@ def _moved(moves: tuple[str, ...]) -> dict[str, str]:
 
     moved = dict([move.partition("=")[::2] for move in moves])
     if len(moved) < len(moves) or not all(moved.values()):
-        raise click.BadParameter("write OLD=NEW, once for each member", param_hint="--moved")
+        raise click.BadParameter(
+            "a move is malformed or repeated: write OLD=NEW, once for each member",
+            param_hint="--moved",
+        )
     try:
         return checked_moves(moved)
     except Misconfigured as error:

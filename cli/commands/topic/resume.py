@@ -69,7 +69,9 @@ def resume(
     from partitions.tools.admin.connecting import run
 
     if not (dry_run or discard):
-        raise Invalid("give --dry-run to see what is deleted, then --discard")
+        raise Invalid(
+            "give --dry-run to see what is deleted if tiering resumes, then --discard to resume it"
+        )
     run(target, end_stops, name, partitions, None if dry_run else wait_s, output)
 
 

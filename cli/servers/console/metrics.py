@@ -135,7 +135,7 @@ class Metrics:
         """
         own = next((each.labels for each in samples if each.metric == _IDENTITY), None)
         if own is None or self._cluster_id not in (None, own["cluster_id"]):
-            raise ValueError("it is not an admin port of this cluster")
+            raise ValueError("the address is not an admin port of this cluster")
         found: dict[int, list[MetricSample]] = {}
         for sample in samples:
             found.setdefault(int(sample.labels.get("broker", own["node_id"])), []).append(sample)

@@ -22,7 +22,7 @@ def without_empty_reads(history: Iterable[Op], *, keyed: bool) -> list[Op]:
 
 def _mutex(held: State, f: str, argument: Any, result: Any) -> State:
     if f not in ("acquire", "release"):
-        raise ValueError(f"a mutex has no {f}")
+        raise ValueError(f"a mutex has no {f} operation")
     return not held if held == (f == "release") else IMPOSSIBLE
 
 
@@ -38,7 +38,7 @@ def multi_register(initial: State = None) -> Model:
             if name in ("write", "w"):
                 values[key] = value
             elif name not in ("read", "r"):
-                raise ValueError(f"a register has no {name}")
+                raise ValueError(f"a register has no {name} operation")
             elif result is not UNKNOWN and value not in (None, values.get(key, initial)):
                 return IMPOSSIBLE
         return tuple(sorted(values.items(), key=repr))

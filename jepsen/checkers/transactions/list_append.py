@@ -89,7 +89,7 @@ def _lists(txns: HistoryTransactions) -> tuple[list[List], list[AnomalyFinding]]
                 ):
                     may_contradict = True
             elif f != "r":
-                raise ValueError(f"a list has no {f}")
+                raise ValueError(f"a list has no {f} operation")
             elif type_ == OK:
                 may_contradict = may_contradict or each.last == number
                 each.read(number, value or [])

@@ -231,7 +231,7 @@ class _Registers:
                 if type_ == FAIL:
                     continue
             elif f != READ:
-                raise ValueError(f"a register has no {f}")
+                raise ValueError(f"a register has no {f} operation")
             elif type_ == OK:
                 self.reads += 1
                 if use is not None:

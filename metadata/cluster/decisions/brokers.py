@@ -250,7 +250,10 @@ def _require_cluster(image: MetadataImage, cluster_id: str) -> None:
 def _check_addresses(request: BrokerRegistration) -> None:
     names = [listener.name for listener in request.listeners]
     if not names or len(set(names)) < len(names):
-        raise _invalid(f"listeners: names {names} must be one or more, each different")
+        raise _invalid(
+            f"listeners: names {names} are invalid: a broker needs at least one listener, "
+            "and each needs a different name"
+        )
     for listener in request.listeners:
         if listener.host in _WILDCARDS or not 1 <= listener.port <= 65_535:
             raise _invalid(

@@ -31,7 +31,7 @@ def bound_id(image: MetadataImage, target: str) -> str:
         raise _invalid(f"there is no topic {target}: create it first")
     kind = kind_of(target, image.topic_config(target))
     if PartitionWriter.DELIVERY not in kind.writers:
-        raise _invalid(f"{target} cannot be a target: it is {kind.name}")
+        raise _invalid(f"{target} cannot be a target of a delay topic: it is {kind.name}")
     return found.topic_id.hex()
 
 

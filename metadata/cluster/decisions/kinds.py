@@ -55,15 +55,17 @@ def check_registry(
     registry = broker_value("schema.registry.topic", broker)
     if given.get(DELAY_TARGET) == registry:
         raise _invalid(
-            DELAY_TARGET, f"{registry} cannot be a target: it has the registry's schemas"
+            DELAY_TARGET,
+            f"{registry} cannot be a target of a delay topic: it has the registry's schemas",
         )
     is_removed = _POLICY in given and given[_POLICY] is None
     if name == registry and is_removed and before.get(_POLICY) == "compact":
         if topic_entries({}, broker)[_POLICY].text != "compact":
             raise _invalid(
                 _POLICY,
-                f"without it, retention would delete the schemas in {name}: include "
-                f"{_POLICY}=compact, or {_POLICY}=delete if you mean that",
+                "this setting is being removed, and without it, retention would delete "
+                f"the schemas in {name}: include {_POLICY}=compact, "
+                f"or {_POLICY}=delete if you mean that",
             )
 
 
@@ -89,12 +91,14 @@ def _check_state(
     states = [state for state in STATES if state.is_selected_by(after)]
     for state in states:
         if before is not None and not state.is_selected_by(before):
-            raise _invalid(state.setting, "it can only be given when a topic is created")
+            raise _invalid(state.setting, "this setting can only be given when a topic is created")
         if state not in kind.begins_as:
             text = f"{name} cannot be {state.participle} as {kind.name}"
             raise _invalid(state.setting, text)
     if len(states) > 1:
-        raise _invalid(states[0].setting, f"it cannot be combined with {states[1].setting}")
+        raise _invalid(
+            states[0].setting, f"this setting cannot be combined with {states[1].setting}"
+        )
 
 
 def _invalid(setting: str, text: str) -> MetadataError:

@@ -67,7 +67,8 @@ def create_partitions(
         if len(layout) != added or len(layout[0]) != factor:
             raise MetadataError(
                 ErrorCode.INVALID_REPLICA_ASSIGNMENT,
-                f"assignments: {added} new partitions need {factor} replicas each",
+                f"assignments: {added} new partitions need {factor} replicas each, "
+                f"but the request assigns {len(layout)} partitions with {len(layout[0])} each",
             )
     else:
         layout = placed(image, added, factor, full)

@@ -59,7 +59,9 @@ def alter_quotas(
         if key in wanted:
             raise _invalid(f"{key} is given twice")
         if key not in keys and value is not None:
-            raise _invalid(f"{key[:80]!r} is not a quota of {_whose(entity)}: {', '.join(keys)}")
+            raise _invalid(
+                f"{key[:80]!r} is not a quota of {_whose(entity)}: {', '.join(keys)} can be set"
+            )
         wanted[key] = None if value is None else _normal(key, value, whole=keys[key])
     changed = {
         key: value for key, value in wanted.items() if image.quotas.get((entity, key)) != value

@@ -300,7 +300,9 @@ def explicit(
     """
     numbers = sorted(assignments)
     if numbers != list(range(first, first + len(numbers))):
-        raise _misassigned(f"partitions must be {first}, {first + 1}, ... without a gap")
+        raise _misassigned(
+            f"the assigned partitions must be {first}, {first + 1}, ... without a gap"
+        )
     widths = {len(nodes) for nodes in assignments.values()}
     if len(widths) != 1:
         raise _misassigned("all partitions must have the same number of replicas")

@@ -161,7 +161,10 @@ class _Draft:
         present = (self._next_group_id, self._next_producer_id, self._next_broker_epoch)
         wanted = (record.next_group_id, record.next_producer_id, record.next_broker_epoch)
         if any(new < old for new, old in zip(wanted, present, strict=True)):
-            raise ImageError(f"counters never go back from {present}: {record}")
+            raise ImageError(
+                "counters never go back, but this record would lower the next group id, "
+                f"producer id or broker epoch from {present}: {record}"
+            )
         self._next_group_id, self._next_producer_id, self._next_broker_epoch = wanted
 
     def producer_ids_allotted(self, record: r.ProducerIdsAllotted) -> None:
@@ -246,7 +249,10 @@ class _Draft:
             raise ImageError(f"the topic has only {len(partitions)} partitions: {record}")
         present = partitions[record.partition]
         if present.group != record.group or present.assignment_epoch >= record.assignment_epoch:
-            raise ImageError(f"the group is fixed and the epoch rises from {present}: {record}")
+            raise ImageError(
+                "a new assignment must keep the Raft group, and is only valid if the epoch rises; "
+                f"the partition is {present}, the record is {record}"
+            )
         # A mere reordering changes the preferred leader, and is no move. A move that is redirected
         # keeps `former`, which is always the last assignment that was complete.
         moves = present.former or set(present.replicas) != set(record.replicas)
@@ -263,7 +269,10 @@ class _Draft:
             raise ImageError(f"the topic has only {len(partitions)} partitions: {record}")
         present = partitions[record.partition]
         if present.assignment_epoch != record.assignment_epoch:
-            raise ImageError(f"the current assignment is different, {present}: {record}")
+            raise ImageError(
+                "the current assignment is different from the one that the record refers to; "
+                f"the partition is {present}, the record is {record}"
+            )
         partitions[record.partition] = replace(
             present, former=record.former, settled_term=record.settled_term
         )

@@ -43,15 +43,18 @@ class DatabaseReader:
         self._file = file
         end = HEAD.size + META.size
         if not is_database(file) or len(file) < end + CHECKSUM.size:
-            raise ValueError("it is not a bbolt database")
+            raise ValueError("the file is not a bbolt database")
         meta = file[HEAD.size : end]
         _, version, self._page_bytes, _, root, _, pages, _ = META.unpack(meta)
         if CHECKSUM.unpack_from(file, end)[0] != checksum(meta):
-            raise ValueError("the checksum of its first page is wrong")
+            raise ValueError("the checksum of the database's first page is wrong")
         if version != VERSION or self._page_bytes not in PAGE_SIZES:
-            raise ValueError(f"it has version {version} and pages of {self._page_bytes} bytes")
+            raise ValueError(
+                f"the database has version {version} and pages of {self._page_bytes} bytes, "
+                "a format that is not supported"
+            )
         if len(file) < pages * self._page_bytes:
-            raise ValueError("it is truncated")
+            raise ValueError("the database file is truncated")
         self._claimed = bytearray(len(file) // self._page_bytes)
         """This has a byte for each page, which is 1 once another page has referred to it."""
         self._roots = {name: value for flags, name, value in self._tree(root) if flags == IS_BUCKET}

@@ -58,11 +58,11 @@ class _Field(NamedTuple):
 def read(kind: Any, body: bytes) -> list[Any]:
     """Parse each JSON object in the body as a message of class `kind`, or raise Malformed."""
     if sum(map(body.count, (b"{", b"[", b","))) > VALUES_MAX:
-        raise Malformed("too many values")
+        raise Malformed("the request has too many values")
     try:
         return [kind(**_arguments(kind.DESCRIPTOR, each, 0)) for each in _documents(body.decode())]
     except RecursionError:
-        raise Malformed("nested too deeply") from None
+        raise Malformed("the request is nested too deeply") from None
     except (TypeError, ValueError, OverflowError) as error:
         raise Malformed(str(error)) from error
 
@@ -100,7 +100,7 @@ def _arguments(message: Descriptor, document: Any, depth: int) -> dict[str, Any]
     if not isinstance(document, dict):
         raise TypeError(f"{message.name} must be an object")
     if depth > DEPTH_MAX:
-        raise ValueError("nested too deeply")
+        raise ValueError("the request is nested too deeply")
     fields = _fields_by_name(message)
     known = ((fields[name], value) for name, value in document.items() if name in fields)
     return {field.name: field.read(value, depth) for field, value in known if value is not None}

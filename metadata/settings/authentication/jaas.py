@@ -55,7 +55,9 @@ def kerberos_login(text: str) -> KerberosLogin:
     options = _options(text, "GSSAPI", KERBEROS_MODULE)
     principal, keytab = options.get("principal"), options.get("keyTab")
     if not principal or not keytab:
-        raise ValueError('it needs principal="kafka/HOST@REALM" and keyTab="FILE"')
+        raise ValueError(
+            'the JAAS configuration needs principal="kafka/HOST@REALM" and keyTab="FILE"'
+        )
     return KerberosLogin(principal, keytab)
 
 
@@ -64,7 +66,9 @@ def module_and_options(text: str) -> tuple[str, dict[str, str]]:
     password, if the syntax is invalid."""
     head = _HEAD.match(text)
     if head is None:
-        raise ValueError('it must look like: MODULE required name="value" ... ;')
+        raise ValueError(
+            'the JAAS configuration must look like: MODULE required name="value" ... ;'
+        )
     position, options = head.end(), {}
     while (option := _OPTION.match(text, position)) is not None:
         position = option.end()
@@ -80,7 +84,10 @@ def module_and_options(text: str) -> tuple[str, dict[str, str]]:
 def _options(text: str, mechanism: str, module: str) -> dict[str, str]:
     found, options = module_and_options(text)
     if found != module:
-        raise ValueError(f"the login module of {mechanism} is {module}")
+        raise ValueError(
+            "the JAAS configuration names the wrong module: "
+            f"the login module of {mechanism} is {module}"
+        )
     return options
 
 

@@ -76,7 +76,9 @@ def _parse(text: str) -> _Rule:
         raise ValueError(f"{text!r} is neither DEFAULT nor RULE:[N:FORMAT](PATTERN)s/OLD/NEW/")
     parts, form, match, old, new, repeat, case = found.groups()
     if any(int(number) > int(parts) for number in _PART.findall(form)):
-        raise ValueError(f"{text!r} uses a part that its principals do not have")
+        raise ValueError(
+            f"the rule {text!r} uses a part that its principals do not have: they have only {parts}"
+        )
     try:
         wanted, replaced = [None if each is None else JavaPattern(each) for each in (match, old)]
         replacement = [] if replaced is None else replaced.replacement(new, strict=True)

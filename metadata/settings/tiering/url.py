@@ -66,31 +66,35 @@ def parse_url(text: str, names: InputNames = BROKER_INPUTS) -> ObjectStoreUrl:
     scheme, found, rest = text.strip().partition("://")
     scheme = scheme.lower()
     if scheme in ("http", "https"):
-        raise ValueError(f"put the address of a server in {names.endpoint}")
+        raise ValueError(
+            "the URL must name a bucket, not an HTTP server: "
+            f"put the address of a server in {names.endpoint}"
+        )
     if not found or scheme not in SCHEMES:
-        raise ValueError("it must begin with s3://, gs://, az:// or file://")
+        raise ValueError("the URL must begin with s3://, gs://, az:// or file://")
     if "?" in rest or "#" in rest or ("@" in rest and not rest.startswith("/")):
         raise ValueError(
-            f"it must have no user and no parameters; put credentials in {names.credentials}"
+            f"the URL must have no user and no parameters; put credentials in {names.credentials}"
         )
     bucket, _, path = rest.partition("/")
     if scheme == "file":
         path = unquote(path, errors="surrogateescape")
     parts = [part for part in path.split("/") if part]
     if {".", ".."} & set(parts):
-        raise ValueError("its path must have no parts `.` and `..`")
+        raise ValueError("the URL's path must have no parts `.` and `..`")
     if scheme == "file":
         if bucket or not parts or not path.isprintable():
             raise ValueError("a folder is given by its absolute path, as in file:///mnt/tiered")
         return ObjectStoreUrl(scheme, "", "/" + "/".join(parts))
     if not _BUCKET.fullmatch(bucket):
         raise ValueError(
-            "it must begin with the name of a bucket; put a server and its port in "
-            f"{names.endpoint}"
+            "after its scheme, the URL must begin with the name of a bucket; "
+            f"put a server and its port in {names.endpoint}"
         )
     if len(path) > PATH_CHARACTERS_MAX or not all(map(_PART.fullmatch, parts)):
         raise ValueError(
-            f"its path may only have a-z A-Z 0-9 . _ = + - /, and {PATH_CHARACTERS_MAX} of them"
+            "the URL's path may only have the characters a-z A-Z 0-9 . _ = + - /, "
+            f"and at most {PATH_CHARACTERS_MAX} of them"
         )
     return ObjectStoreUrl(scheme, bucket, "/".join(parts))
 
@@ -104,7 +108,10 @@ def plain_endpoint(text: str) -> str | None:
     """Validate the address of an object store's server, and return it without a trailing `/`.
     Return None for an empty text."""
     if "@" in text or "?" in text:
-        raise ValueError(f"put credentials in {BROKER_INPUTS.credentials}")
+        raise ValueError(
+            "the endpoint must have no user and no parameters; "
+            f"put credentials in {BROKER_INPUTS.credentials}"
+        )
     if text and not _ENDPOINT.fullmatch(text):
         raise ValueError
     return text.rstrip("/") or None

@@ -500,7 +500,10 @@ class Keyspace:
         self._uncommitted = self._versions.next
         self._firsts = firsts or array("Q", [self._uncommitted])
         if oldest + len(self._firsts) - 1 != self.revision:
-            raise ValueError(f"its versions are not those of revisions {oldest} to {self.revision}")
+            raise ValueError(
+                f"the snapshot's key versions are not those of "
+                f"revisions {oldest} to {self.revision}"
+            )
 
 
 @only_reads

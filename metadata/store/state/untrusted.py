@@ -55,7 +55,7 @@ def restored(snapshot: bytes | None, entries: Iterable[Buffer] = ()) -> StoreMac
     except (CorruptLog, Refused) as error:
         raise ValueError(str(error)) from error
     except _WRONG_SHAPE as error:
-        raise ValueError(f"its content is not that of a store ({error!r})") from error
+        raise ValueError(f"the snapshot's content is not that of a store ({error!r})") from error
     return machine
 
 
@@ -67,7 +67,7 @@ def _check(machine: StoreMachine) -> None:
     for lease in keys.leases.captured():
         _LEASE.unpack(list(lease))
     if 0 in keys.leases:
-        raise ValueError("it has a lease without an id")
+        raise ValueError("the snapshot has a lease without an id")
     for key, _, created, modified, version, held in keys.rows(b"", b""):
         if not key or max(created, modified, version) > keys.revision:
             raise ValueError(f"key {shown(key)} is empty, or its revisions are wrong")

@@ -26,7 +26,8 @@ def check_this_broker(services: AdminServices, name: str) -> None:
     if name != str(services.node_id):
         raise KafkaError(
             ErrorCode.INVALID_REQUEST,
-            f"resource_name {name!r}: this is broker {services.node_id}; ask that broker",
+            f"resource_name {name!r}: this is broker {services.node_id}; "
+            "send the request to the broker that it names",
         )
 
 

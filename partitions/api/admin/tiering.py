@@ -85,7 +85,9 @@ def read_folders(
     store = _object_store(services, context)
     if folder and not (is_key(folder) and "/" not in folder):
         raise KafkaError(
-            ErrorCode.INVALID_REQUEST, "folder must be empty, or the name of one cluster's folder"
+            ErrorCode.INVALID_REQUEST,
+            f"folder {folder[:80]!r} is invalid: give the name of one cluster's folder "
+            "in the object store, without a slash, or an empty name",
         )
     body = _Folders(error_code=ErrorCode.REQUEST_TIMED_OUT.value, error_message=_LATE)
     gather.expect()

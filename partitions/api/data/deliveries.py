@@ -132,7 +132,11 @@ class DelayedDeliveries:
     def _partition(self, group: int) -> tuple[Topic, int]:
         found = self._image().group(group)
         if found is None:
-            raise KafkaError(ErrorCode.UNKNOWN_TOPIC_ID, "this broker does not know its target")
+            raise KafkaError(
+                ErrorCode.UNKNOWN_TOPIC_ID,
+                "this broker does not know the partition that the delayed "
+                "records are to be written to",
+            )
         return found[0], found[1]
 
     # --- the target's rules

@@ -535,8 +535,9 @@ def accepted(
     if rules is not replica.config and len(records) > rules.max_message_bytes:
         raise KafkaError(
             ErrorCode.MESSAGE_TOO_LARGE,
-            f"the batch has {len(records)} bytes; {replica.topic} can deliver "
-            f"{rules.max_message_bytes}: its target's max.message.bytes, and less than 8 MiB",
+            f"the batch has {len(records)} bytes, but the delay topic {replica.topic} "
+            f"accepts at most {rules.max_message_bytes}: a batch must fit the "
+            "max.message.bytes of the topic that it is forwarded to, and be less than 8 MiB",
         )
     sent = records
     records, header = checks.check(sent, header, rules, now_ms)

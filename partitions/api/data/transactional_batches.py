@@ -139,7 +139,8 @@ class TransactionalBatches:
         elif self._producer != producer:
             raise KafkaError(
                 ErrorCode.INVALID_PRODUCER_ID_MAPPING,
-                f"producers {self._producer.id} and {producer.id} in a request of one transaction",
+                "the request's transactional batches must have one producer id and epoch, "
+                f"but they come from producers {self._producer.id} and {producer.id}",
             )
 
     def check_first_sequence(self, replica: Replica, header: BatchHeader) -> None:

@@ -43,7 +43,9 @@ def _start(cursor: schema.Cursor | None, named: set[str]) -> tuple[str, int]:
     if cursor is None:
         return "", 0
     if named and cursor.topic_name not in named:
-        raise KafkaError(ErrorCode.INVALID_REQUEST, "cursor: its topic is not among the topics")
+        raise KafkaError(
+            ErrorCode.INVALID_REQUEST, "the cursor's topic is not among the topics of the request"
+        )
     if cursor.partition_index < 0:
         raise KafkaError(
             ErrorCode.INVALID_REQUEST, f"cursor: partition {cursor.partition_index} is negative"

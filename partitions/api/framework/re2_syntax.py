@@ -177,7 +177,7 @@ class _Parser:
         elif found := self._take(_OPEN):
             name, on, off, end = found.groups("")
             if name in self._names:
-                raise ValueError(f"two groups are called {name[:80]}")
+                raise ValueError(f"two groups of the pattern are called {name[:80]}")
             if name:
                 self._names.add(name)
             ignores_case = (group.ignores_case or "i" in on) and "i" not in off
@@ -200,7 +200,7 @@ class _Parser:
     def _class_member(self) -> frozenset[str]:
         if self._text.find(":]", self._at) > 0 and (found := self._take(_POSIX_NAMED)):
             if found[2] not in _POSIX:
-                raise ValueError(f"there is no class {found[0][:80]}")
+                raise ValueError(f"there is no character class {found[0][:80]}")
             return self._set(_POSIX[found[2]], negated=bool(found[1]))
         named = self._named()
         if named is not None:

@@ -63,7 +63,7 @@ def _matching(
 ) -> list[str]:
     try:
         if len(pattern) > PATTERN_CHARACTERS_MAX:
-            raise ValueError(f"it has more than {PATTERN_CHARACTERS_MAX} characters")
+            raise ValueError(f"the pattern has more than {PATTERN_CHARACTERS_MAX} characters")
         steps = STEPS_MAX + STEPS_PER_TOPIC * len(names)
         automaton = _Automaton(*parse(pattern, alphabet), steps, alphabet)
         return [name for name in names if automaton.matches(name)]
@@ -181,7 +181,9 @@ class _Automaton:
     def _spend(self, steps: int) -> None:
         self._steps -= steps
         if self._steps < 0:
-            raise ValueError("it takes too long: avoid large counts of repetitions")
+            raise ValueError(
+                "matching the pattern takes too long: avoid large counts of repetitions"
+            )
 
 
 def _representatives(sets: list[frozenset[str]], alphabet: frozenset[str]) -> dict[str, str]:

@@ -94,7 +94,10 @@ def _check(services: ShareServices, request: _Request) -> None:
         raise KafkaError(ErrorCode.INVALID_REQUEST, text)
     limits = request.max_wait, request.min_bytes, request.max_bytes, request.max_records
     if request.is_renew_ack and any(limits):
-        raise KafkaError(ErrorCode.INVALID_REQUEST, "is_renew_ack: all limits have to be 0")
+        raise KafkaError(
+            ErrorCode.INVALID_REQUEST,
+            "with is_renew_ack, max_wait, min_bytes, max_bytes and max_records all have to be 0",
+        )
 
 
 def _wait_ms(request: _Request) -> int:

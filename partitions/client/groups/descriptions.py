@@ -86,7 +86,9 @@ async def list_groups(client: Client) -> tuple[list[ListedGroupSummary], dict[in
         request = wire.list_groups.ListGroupsRequest()
         response = await client.send(broker, request, version=range(4, 6))
         if response.error_code:
-            raise ClientError.of(response.error_code, "its groups are not available", broker)
+            raise ClientError.of(
+                response.error_code, "the broker's groups are not available", broker
+            )
         return [_listed(each) for each in response.groups]
 
     brokers = sorted((await client.brokers()).items())

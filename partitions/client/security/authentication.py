@@ -35,7 +35,8 @@ async def authenticate(
     if offer.error_code == ErrorCode.UNSUPPORTED_SASL_MECHANISM:
         accepted = " or ".join(offer.mechanisms) or "another one"
         raise refused(
-            f"it does not accept {authenticator.mechanism}: set sasl.mechanism to {accepted}"
+            f"the broker does not accept {authenticator.mechanism}: "
+            f"set sasl.mechanism to {accepted}"
         )
     if offer.error_code:
         raise refused("this port has no authentication: set security.protocol to PLAINTEXT or SSL")

@@ -33,9 +33,9 @@ def authenticate(
         salt, iterations = b64decode(fields["s"], validate=True), int(fields["i"])
         whole = fields["r"]
     except (KeyError, ValueError):
-        raise FalseServer("its first message is malformed") from None
+        raise FalseServer("the server's first message is malformed") from None
     if not whole.startswith(nonce) or whole == nonce or not 0 < iterations <= ITERATIONS_MAX:
-        raise FalseServer("its first message has an invalid nonce or number of iterations")
+        raise FalseServer("the server's first message has an invalid nonce or number of iterations")
     secret = salted(mechanism, password, salt, iterations)
     keys = credential(mechanism, secret, salt, iterations)
     last = f"c=biws,r={whole}"  # `n,,` in base64
@@ -46,7 +46,7 @@ def authenticate(
     answer = yield f"{last},p={b64encode(proof).decode()}".encode()
     expected = b64encode(hmac.digest(keys.server_key, signed, mechanism.hash))
     if not hmac.compare_digest(_fields(answer).get("v", "").encode(), expected):
-        raise FalseServer("it does not know the password")
+        raise FalseServer("the server's signature shows that it does not know the password")
 
 
 def _fields(message: bytes) -> dict[str, str]:

@@ -95,5 +95,5 @@ class Provider:
             document = json.loads(response.read(RESPONSE_BYTES_MAX))
         token = document.get("access_token") if isinstance(document, dict) else None
         if not isinstance(token, str) or not _TOKEN.fullmatch(token):
-            raise ValueError("its response has no access_token")
+            raise ValueError("the token endpoint's response has no access_token")
         return token

@@ -143,7 +143,7 @@ class BackupCycles:
 
     def _check(self, key: str, point: RecoveryPoint, decided: Decisions) -> None:
         if decided.full_generations != self.decided.full_generations:
-            raise Outdated("another writer has copied everything anew")
+            raise Outdated("another writer has made a full backup at this URL during this cycle")
         # Files are not condemned one by one: those of the base stay as long as the base does.
         has_old_files = any(layout.number_of(f.key) != self.number for f in point.files.values())
         if (self.key if has_old_files else key) < decided.oldest_point:

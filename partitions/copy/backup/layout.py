@@ -321,8 +321,8 @@ def encode(content: Struct) -> bytes:
         text = msgspec.json.encode(content)
         if len(text) > POINT_BYTES_MAX:
             raise ValueError(
-                f"it has {len(text)} bytes, and the limit is {POINT_BYTES_MAX}: divide the topics "
-                "among several URLs with --topic"
+                f"the backup's description has {len(text)} bytes, and the limit is "
+                f"{POINT_BYTES_MAX}: divide the topics among several URLs with --topic"
             )
         msgspec.json.decode(text, type=type(content))
     except ValueError as error:

@@ -142,7 +142,8 @@ class MirrorTarget(ClusterTarget):
         }
         if await self._has_ended(source, present.keys() - filled.keys(), own):
             raise NothingToMirror(
-                "the target has all these topics already, and they are open for producers"
+                "there is nothing to mirror: the target cluster has all these topics "
+                "already, and they are open for producers"
             )
         # An ACL that hides a topic in the source is copied, and may then hide it here too.
         self._held = {*await describing.hidden(self._client, self._held - present.keys()), *own}

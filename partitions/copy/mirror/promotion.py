@@ -121,7 +121,7 @@ class Promotion:
     ) -> PromotionOutcome:
         source = self._source
         if source is None:
-            raise CopyError("its address is not given")
+            raise CopyError("the source cluster is unknown: its address is not given")
         give_up_s = self._network.now_s() + wait_s
         now = await status(self._target, source, self._wanted)
         assert now.description is not None

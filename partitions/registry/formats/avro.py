@@ -91,7 +91,7 @@ class AvroSchema(ParsedSchema):
         try:
             fastavro.schemaless_writer(output, self._for_fastavro, datum)
         except ValueError as error:
-            raise InvalidData(f"It cannot be written: {brief(error)}.") from None
+            raise InvalidData(f"The data cannot be written as Avro: {brief(error)}.") from None
         return output.getvalue()
 
     @staticmethod

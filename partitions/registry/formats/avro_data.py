@@ -108,7 +108,7 @@ class AvroDataDecoder:
         `name`."""
         self._values_left -= len(name) // 64 if name else 1
         if self._values_left < 0:
-            raise InvalidData("It expands to more values than the limit for its size.")
+            raise InvalidData("The data expands to more values than the limit for its size.")
         return name
 
     def _items(self) -> Any:
@@ -121,7 +121,7 @@ class AvroDataDecoder:
         index = self._long()
         if not 0 <= index < count:
             raise InvalidData(
-                f"It has the index {index} in a union or enum of only {count} entries."
+                f"The data has the index {index} in a union or enum of only {count} entries."
             )
         return index
 
@@ -131,7 +131,7 @@ class AvroDataDecoder:
     def _take(self, size: int) -> bytes:
         start, self.position = self.position, self.position + size
         if size < 0 or self.position > len(self._payload):
-            raise InvalidData("It ends in the middle of a value.")
+            raise InvalidData("The data ends in the middle of a value.")
         return self._payload[start : self.position]
 
     def _long(self) -> int:
@@ -147,7 +147,7 @@ def read_long(data: bytes, position: int) -> tuple[int, int]:
         shift += 7
         if byte < 0x80:
             return (number >> 1) ^ -(number & 1), position + shift // 7
-    raise InvalidData("It ends in the middle of a value.")
+    raise InvalidData("The data ends in the middle of a value.")
 
 
 def _real(data: bytes) -> float | str:
@@ -166,7 +166,7 @@ def _real(data: bytes) -> float | str:
 def bytes_text(one: Type, data: bytes) -> str:
     if decimal := one.decimal:
         if len(data) > 1700:
-            raise InvalidData(f"It has a decimal of {len(data)} bytes.")
+            raise InvalidData(f"The data has a decimal of {len(data)} bytes, which is too long.")
         return f"{Decimal(f'{int.from_bytes(data, signed=True)}e-{decimal[1]}'):f}"
     return str(UUID(bytes=data)) if is_uuid(one) else data.decode("latin-1")
 

@@ -71,11 +71,11 @@ def load_value(text: bytes, parse_float: Callable[[str], object] = float) -> Any
     try:
         return json.loads(text.decode(), parse_float=parse_float, parse_constant=finite)
     except json.JSONDecodeError as error:
-        raise InvalidData(f"It is not JSON: {_located(error)}.") from None
+        raise InvalidData(f"The data is not JSON: {_located(error)}.") from None
     except UnicodeDecodeError:
-        raise InvalidData("It is not JSON: it is not UTF-8.") from None
+        raise InvalidData("The data is not JSON: it is not UTF-8.") from None
     except (ValueError, ArithmeticError):
-        raise InvalidData("It has a number that is not finite, or too long.") from None
+        raise InvalidData("The data has a number that is not finite, or too long.") from None
 
 
 def compact(document: object, *, sort_keys: bool = False) -> str:

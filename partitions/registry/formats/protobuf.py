@@ -278,7 +278,7 @@ class ProtobufSchema(ParsedSchema):
                 descriptor_pool=self._pool,
             )
         except (DecodeError, json_format.Error, TypeError, ValueError) as error:
-            raise InvalidData(f"It cannot be read as {name}: {brief(error)}") from None
+            raise InvalidData(f"The data cannot be read as {name}: {brief(error)}") from None
         return DecodedValue(value, name)
 
     def _encode(self, text: bytes, message: str | None) -> bytes:
@@ -287,7 +287,7 @@ class ProtobufSchema(ParsedSchema):
             raise InvalidData(f"The schema has no message {brief(name)}".strip() + ".")
         value, new = json_text.load_value(text), self._new(name)
         if not isinstance(value, dict):
-            raise InvalidData(f"It must be an object with the fields of {name}.")
+            raise InvalidData(f"The data must be an object with the fields of {name}.")
         try:
             json_format.ParseDict(value, new, descriptor_pool=self._pool)
             payload = new.SerializeToString()

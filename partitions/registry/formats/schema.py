@@ -51,7 +51,7 @@ class ParsedSchema(ABC):
         try:
             return self._decode(payload)
         except RecursionError:
-            raise InvalidData("It is nested too deeply.") from None
+            raise InvalidData("The data is nested too deeply.") from None
 
     def encode(self, text: bytes, message: str | None = None) -> bytes:
         """Encode JSON `text` as the bytes that follow the schema id, or raise InvalidData.
@@ -61,9 +61,9 @@ class ParsedSchema(ABC):
         try:
             return self._encode(text, message)
         except RecursionError:
-            raise InvalidData("It is nested too deeply.") from None
+            raise InvalidData("The data is nested too deeply.") from None
         except UnicodeEncodeError:
-            raise InvalidData("It has half of a surrogate pair in a string.") from None
+            raise InvalidData("The data has half of a surrogate pair in a string.") from None
         except OverLimit as error:
             raise InvalidData(str(error)) from None
 

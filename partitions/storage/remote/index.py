@@ -64,16 +64,20 @@ class RemoteIndex:
 
     def __init__(self, segment: RemoteSegment, data: bytes) -> None:
         if len(data) < _HEAD.size or not data.startswith(_MAGIC):
-            raise ValueError("it is not an index, or a later release wrote it")
+            raise ValueError("the object is not an index of a segment, or a later release wrote it")
         _, base, end, size, points, epochs, aborted = _HEAD.unpack_from(data)
         if (base, end, size) != (segment.base, segment.end, segment.size):
-            raise ValueError(f"it is the index of another segment, of offsets {base} to {end - 1}")
+            raise ValueError(
+                f"the object is the index of another segment, of offsets {base} to {end - 1}"
+            )
         points_at = _HEAD.size + chunks_of(size) * _CRC.size
         epochs_at = points_at + points * POINT_BYTES
         aborted_at = epochs_at + epochs * _EPOCH.size
         is_whole = len(data) == aborted_at + aborted * _ABORTED.size == segment.index_size
         if not is_whole or not epochs or crc32c(data) != segment.index_crc:
-            raise ValueError("its length or its checksum is not the one that the log has")
+            raise ValueError(
+                "the index's length or checksum differs from what the partition's log recorded"
+            )
         self._checksums = data[_HEAD.size : points_at]
         self.points = SparseIndex()
         self.points.extend(data[points_at:epochs_at])

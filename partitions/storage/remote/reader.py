@@ -396,7 +396,9 @@ class RemoteReader:
             elif len(data) == piece.length:
                 piece.data = data
             else:
-                raise ValueError(f"it has fewer than {piece.segment.size} bytes")
+                raise ValueError(
+                    f"the segment has fewer than {piece.segment.size} bytes, its recorded size"
+                )
         except ValueError as error:
             self._damaged(piece, str(error))
             return

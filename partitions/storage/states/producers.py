@@ -211,8 +211,8 @@ class ProducerTable:
         if end.coordinator_epoch < state.coordinator_epoch:
             raise KafkaError(
                 ErrorCode.TRANSACTION_COORDINATOR_FENCED,
-                f"the coordinator's epoch is {end.coordinator_epoch}, another one wrote with "
-                f"{state.coordinator_epoch}",
+                f"the coordinator's epoch is {end.coordinator_epoch}, but another one "
+                f"has already written with the later epoch {state.coordinator_epoch}",
             )
         same = end.producer_epoch == state.epoch
         if end.producer_epoch < state.epoch or (same and state.in_transaction and end.epoch_is_new):

@@ -201,7 +201,9 @@ def _fill(size: int, choice: Sequence[IndexPoint]) -> list[Points]:
     )
     count = (size - records * FRAME_BYTES) // POINT_BYTES
     if count < 0:
-        raise CorruptLog(f"{size} damaged bytes of a sidecar cannot have been points. {ADVICE}")
+        raise CorruptLog(
+            f"{size} damaged bytes of a sidecar file cannot have been index entries. {ADVICE}"
+        )
     points = SparseIndex()
     for number in range(count):
         points.add(*choice[number * len(choice) // count])

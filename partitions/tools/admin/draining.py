@@ -74,7 +74,8 @@ async def drain(
     except Denied as error:
         state = "" if dry_run else " is draining, but it"
         raise Denied(
-            f"broker {broker}{state} may lead more: {error.reason}", error.advice
+            f"broker {broker}{state} may lead more partitions than you can see: {error.reason}",
+            error.advice,
         ) from None
     if dry_run:
         return await look(client, broker)

@@ -195,7 +195,7 @@ class _Table:
             with self.checking(key):
                 definition, text = definition_of(names[key]), as_text(self.values[key])
                 if text is None:
-                    raise InvalidConfig(key, "it has to be text, a number, true or false")
+                    raise InvalidConfig(key, "the value has to be text, a number, true or false")
                 hides_unit = key != names[key] and definition.unit == "ms"
                 if hides_unit and text != "0" and not text.strip()[-1:].isalpha():
                     raise InvalidConfig(key, 'a duration needs its unit, as in "30s"')

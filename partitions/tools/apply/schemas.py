@@ -136,7 +136,7 @@ class SchemaComparison:
         except formats.MissingLibrary as error:
             raise PreconditionFailed(str(error)) from None
         if found:
-            raise Failed(f"it is not compatible ({level}). {found[0].description}")
+            raise Failed(f"the schema is not compatible ({level}). {found[0].description}")
 
     def _register(self, schema: DeclaredSchema) -> None:
         entry, subject = self._entry(schema), schema.subject

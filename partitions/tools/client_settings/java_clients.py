@@ -69,7 +69,7 @@ def login(text: str) -> dict[str, str]:
     path, options = module_and_options(text)
     module = path.rpartition(".")[2]
     if module not in _OPTIONS:
-        raise ValueError(f"its login module is not one of {', '.join(_OPTIONS)}")
+        raise ValueError(f"the JAAS login module is not one of {', '.join(_OPTIONS)}")
     names = _OPTIONS[module]
     if "username" in names and not names.keys() <= options.keys():
         raise ValueError(f'{module} needs username="..." and password="..."')

@@ -26,7 +26,10 @@ def load_provider(name: str) -> None:
     load = _function("OSSL_PROVIDER_load", ctypes.c_void_p, ctypes.c_void_p, ctypes.c_char_p)
     if not load(None, name.encode()):
         _function("ERR_clear_error", None)()
-        raise ValueError("OpenSSL cannot load it; OPENSSL_MODULES names the folder of providers")
+        raise ValueError(
+            f"OpenSSL cannot load the provider {name!r}; "
+            "OPENSSL_MODULES names the folder of providers"
+        )
 
 
 def set_signature_algorithms(context: ssl.SSLContext, algorithms: str) -> None:
@@ -35,7 +38,10 @@ def set_signature_algorithms(context: ssl.SSLContext, algorithms: str) -> None:
     control = _function("SSL_CTX_ctrl", number, pointer, ctypes.c_int, number, ctypes.c_char_p)
     if not control(_pointer_of(context), _SET_SIGALGS_LIST, 0, algorithms.encode()):
         _function("ERR_clear_error", None)()
-        raise ValueError("OpenSSL does not know these; an example is RSA-PSS+SHA256:ECDSA+SHA256")
+        raise ValueError(
+            "OpenSSL does not know these signature algorithms; "
+            "an example is RSA-PSS+SHA256:ECDSA+SHA256"
+        )
 
 
 def use_engine(context: ssl.SSLContext, engine_id: str, location: str) -> None:
@@ -50,7 +56,7 @@ def use_engine(context: ssl.SSLContext, engine_id: str, location: str) -> None:
     loading = ((b"SO_PATH", os.fsencode(location)), (b"LIST_ADD", b"1"), (b"LOAD", None))
     try:
         if not engine or not all(command(engine, name, value, 1) for name, value in loading):
-            raise ValueError("OpenSSL cannot load it as an engine")
+            raise ValueError("the library is unusable: OpenSSL cannot load it as an engine")
         if not attach(_pointer_of(context), engine):
             raise ValueError("this engine does not start, or has no certificates for clients")
     finally:
@@ -60,7 +66,10 @@ def use_engine(context: ssl.SSLContext, engine_id: str, location: str) -> None:
 
 def _pointer_of(context: ssl.SSLContext) -> ctypes.c_void_p:
     if sys.version_info[:2] not in TESTED_PYTHONS or sysconfig.get_config_var("Py_GIL_DISABLED"):
-        raise ValueError("it was not tested with this Python; set it in the file of OPENSSL_CONF")
+        raise ValueError(
+            "this TLS setting was not tested with this Python version; "
+            "set it in the file that OPENSSL_CONF names instead"
+        )
     return ctypes.c_void_p.from_address(id(context) + object.__basicsize__)  # CPython's first field
 
 
@@ -68,7 +77,10 @@ def _function(name: str, result: type | None, *arguments: type) -> ctypes._Named
     module = getattr(_ssl, "__file__", None)
     found = getattr(ctypes.CDLL(module), name, None) if module else None
     if found is None or sys.implementation.name != "cpython":
-        raise ValueError("this Python hides its OpenSSL; set it in the file of OPENSSL_CONF")
+        raise ValueError(
+            "this Python hides its OpenSSL, so this TLS setting cannot be applied; "
+            "set it in the file that OPENSSL_CONF names instead"
+        )
     function: ctypes._NamedFuncPointer = found
     function.restype, function.argtypes = result, arguments
     return function

@@ -48,10 +48,12 @@ def resolved(given: Sequence[Property], path: Path) -> list[Property]:
 def _value(values: Mapping[str, str], provider: str, location: str, key: str) -> str:
     kind = values.get(f"{_PROVIDERS}.{provider}.class", "").rpartition(".")[2]
     if kind not in _KINDS:
-        raise ValueError(f"the class of its provider is not one of {', '.join(_KINDS)}")
+        raise ValueError(
+            f"the class of the config provider {provider[:80]!r} is not one of {', '.join(_KINDS)}"
+        )
     for name in _RESTRICTIONS:
         if f"{_PROVIDERS}.{provider}.param.{name}" in values:
-            raise ValueError(f"its provider's {name} is not supported")
+            raise ValueError(f"the config provider's {name} is not supported")
     try:
         return _KINDS[kind](location, key)
     except KeyError:

@@ -88,7 +88,7 @@ def referenced_texts(client: RegistryClient, entry: SchemaEntry) -> dict[str, st
             if reference.name not in seen:
                 seen.add(reference.name)
                 if len(seen) > REFERENCES_MAX:
-                    raise InvalidSchema(f"It has more than {REFERENCES_MAX} references.")
+                    raise InvalidSchema(f"The schema has more than {REFERENCES_MAX} references.")
                 subject = names.to_ask(one.subject or "", reference.subject)
                 inner = client.version(subject, reference.version, deleted=True)
                 add(inner)
@@ -139,7 +139,7 @@ class RegistryDecoder:
         try:
             value, name = schema.decode(frame.payload)
         except InvalidData as error:
-            raise InvalidData(f"It does not fit schema {frame.schema}. {error}") from None
+            raise InvalidData(f"The {field} does not fit schema {frame.schema}. {error}") from None
         return DecodedField(value, frame.schema, schema.schema_type, name)
 
     def _fetch(self, topic: str, field: str, wanted: int | UUID) -> ParsedSchema | InvalidData:

@@ -321,7 +321,9 @@ class Column:
             raise InvalidData(version.decoder.cause)
         layout = self._layout_of(version)
         if layout is not self._layout and layout.changes(self._layout, self._selection):
-            raise InvalidData(f"Its schema {version.id} changes how other records are read.")
+            raise InvalidData(
+                f"The record's schema {version.id} changes how other records are read."
+            )
         return layout.steps[version].only(self._selection)
 
     def _event_type(self, version: SchemaVersion | None) -> str | None:
@@ -330,12 +332,12 @@ class Column:
     def _plain(self, values: pa.BinaryArray) -> pa.Array:
         is_text = self._form == "text"
         if is_text and self._is_guessed and pc.starts_with(values, "\0").true_count:
-            raise InvalidData(f"It is not text, and needs the {self._field} format `bytes`.")
+            raise InvalidData(f"The data is not text, and needs the {self._field} format `bytes`.")
         try:
             return values.cast(self.whole_type)
         except pa.ArrowInvalid:
             raise InvalidData(
-                f"It is not UTF-8, and needs the {self._field} format `bytes`."
+                f"The data is not UTF-8, and needs the {self._field} format `bytes`."
             ) from None
 
     def _misfit(self, version: SchemaVersion | None, value: pa.BinaryArray, cause: str) -> Misfit:

@@ -73,7 +73,10 @@ class _Tree:
 
     def usage(self) -> ColumnUsage:
         if any("query" not in each for each in self._all("SHOW_REF")):
-            raise Invalid("each topic is a table, and `quorate topic list` shows them")
+            raise Invalid(
+                "tables cannot be listed in SQL: each topic is a table, "
+                "and `quorate topic list` shows them"
+            )
         named = [(node, path, self._meanings(path)) for node, path in self._names()]
         paths = [each for _, _, meanings in named for each in meanings]
         passed = self._passed_on({folded(path[0]) for _, path, _ in named})

@@ -198,7 +198,9 @@ def hello_bytes(prefix: bytes | memoryview) -> int:
     """Return the length of the hello that follows the 4-byte `prefix`. Raises PeerFault if the
     prefix cannot start a hello."""
     if bytes(prefix[:2]) == b"\x16\x03":
-        raise PeerFault("it uses TLS, and this port does not: see security.inter.broker.protocol")
+        raise PeerFault(
+            "the peer uses TLS, and this port does not: see security.inter.broker.protocol"
+        )
     (length,) = _LENGTH.unpack(prefix)
     if not len(MAGIC) < length <= HELLO_BYTES_MAX:
         raise PeerFault("not a quorate peer: is a Kafka client configured with the peer port?")

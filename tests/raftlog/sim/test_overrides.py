@@ -71,8 +71,8 @@ def test_options_belong_to_one_seed(capsys: pytest.CaptureFixture[str]) -> None:
     [
         ("--seeds 0", "--seeds: 0: at least 1"),
         ("--seeds -3", "--seeds: -3: at least 1"),
-        ("--seconds 0", "--seconds: 0: more than 0"),
-        ("--seconds nan", "--seconds: nan: more than 0"),
+        ("--seconds 0", "--seconds: 0 is out of range"),
+        ("--seconds nan", "--seconds: nan is out of range"),
         ("--processes 0", "--processes: 0: at least 1"),
         ("--seed 1 --seeds 2", "not allowed with argument"),
         ("--seed 1 --replay kept.txt", "not allowed with argument"),

@@ -183,7 +183,7 @@ def _wanted_in(
     if batch.state and not wanted.hidden:
         return 0, iter(())
     if not crc_matches(batch.data, batch.header):
-        raise invalid("its checksum is wrong")
+        raise invalid("the batch's checksum is wrong")
     body = bytes(decompress(batch.header.codec, batch.data[HEADER_BYTES:]))
 
     def records() -> Iterator[Record]:

@@ -144,7 +144,11 @@ def _retried(rows: Sequence[Data], topic: str) -> Done:
     delivered = sum(row["outcome"] == refused_records.DELIVERED for row in rows)
     said = f"Delivered {delivered} of {counted(len(rows), 'record')}."
     if reasons := [row["reason"] for row in rows if row["reason"]]:
-        raise ViewRefused(f"{said} The delay topic keeps {len(reasons)}: {reasons[0]}.", 409)
+        raise ViewRefused(
+            f"{said} The delay topic keeps {len(reasons)} that the target topic "
+            f"refused again: {reasons[0]}.",
+            409,
+        )
     if not delivered:
         raise ViewRefused("No such record is kept: it was retried or dropped before.", 409)
     return Done(said, url("/topics/{}/delayed", topic))

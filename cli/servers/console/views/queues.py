@@ -114,7 +114,10 @@ async def listing(visit: Visit) -> Data:
     names = forms.searched(visit, list(queues), str)
     if visit.sorts_by(*NUMBERS):
         if len(names) > SORTED_MAX:
-            raise ViewRefused(f"More than {SORTED_MAX} queues cannot be sorted by this.", 400)
+            raise ViewRefused(
+                f"More than {SORTED_MAX} queues cannot be sorted by this column. Search for fewer.",
+                400,
+            )
         everything = await visit.shared(("queues", *names), partial(rows, names), SORTED_S)
         return {"queues": visit.paged(everything, PER_PAGE)}
     page = visit.paged([{"queue": name} for name in names], PER_PAGE)

@@ -174,7 +174,9 @@ def _require_compatible(client: RegistryClient, subject: str, new: SchemaEntry) 
         return
     if not verdict.is_compatible:
         reasons = reasons_in(verdict.messages or [])[:5]
-        raise ViewRefused(" ".join(["It is not compatible.", *reasons])[:2000], 409)
+        raise ViewRefused(
+            "The schema is not compatible.".join(["It is not compatible.", *reasons])[:2000], 409
+        )
 
 
 def _register(subject: str, new: SchemaEntry, client: RegistryClient) -> Done:

@@ -209,7 +209,9 @@ async def _page_of_partitions(
     usage: Mapping[TopicPartition, Usage] = {}
     if visit.sorts_by("first_offset", "next_offset", "bytes"):
         if len(parts) > SORTED_MAX:
-            raise ViewRefused(f"More than {SORTED_MAX:,} partitions cannot be sorted by this.", 400)
+            raise ViewRefused(
+                f"More than {SORTED_MAX:,} partitions cannot be sorted by this column.", 400
+            )
         work = partial(_usage, visit.client, partitions)
         usage = await visit.shared(("usage", topic, len(parts)), work, SORTED_S)
     unknown = Usage(None, None, {}, None)

@@ -466,7 +466,10 @@ class PendingAnswers:
 
     def _register(self, ticket: Ticket, member: ClassicMember) -> None:
         if ticket in self._by_ticket:
-            raise ValueError(f"ticket {ticket!r} is in use: every request needs its own")
+            raise ValueError(
+                f"ticket {ticket!r} is in use: a ticket identifies one waiting request, "
+                "so every request needs its own"
+            )
         self._by_ticket[ticket] = member
 
 

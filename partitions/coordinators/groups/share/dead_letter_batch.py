@@ -256,7 +256,9 @@ def _decoded(header: BatchHeader, batch: Buffer, failed: list[FailedRecords]) ->
         delta, content = read_varint(data, position)
         offset = header.base_offset + delta
         if size < 0 or offset <= before:
-            raise KafkaError(ErrorCode.INVALID_RECORD, "lengths or offsets are wrong")
+            raise KafkaError(
+                ErrorCode.INVALID_RECORD, "the batch has a record whose length or offset is invalid"
+            )
         while left and left[0].last < offset:
             left.popleft()
         if not left:

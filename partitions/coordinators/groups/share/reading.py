@@ -121,7 +121,7 @@ def _record_offsets(head: BatchHeader, data: bytes) -> Iterator[int]:
         size, start = read_varint(data, at)
         delta, _ = read_varint(data, read_varint(data, start + 1)[1])
         if size < 0 or not before < delta <= head.last_offset_delta:
-            raise invalid("lengths or offsets are wrong")
+            raise invalid("the batch has a record whose length or offset is invalid")
         yield head.base_offset + delta
         at, before = start + size, delta
 

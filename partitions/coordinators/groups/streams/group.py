@@ -82,7 +82,10 @@ class StreamsGroup(AssignedGroup[Instance, StreamsHeartbeat, StreamsAnswer]):
         subscription = request.instance_after(self.blank if member is None else member.subscription)
         moves = member is not None and member.subscription.process_id != subscription.process_id
         if moves and request.epoch != JOINS:
-            raise KafkaError(ErrorCode.INVALID_REQUEST, "process_id: may change only on joining")
+            raise KafkaError(
+                ErrorCode.INVALID_REQUEST,
+                "the member's process_id has changed: it may change only on joining",
+            )
         self._take_topology(member, request.topology)
         if moves and member is not None:  # its state is elsewhere
             self.remove(member, RebalanceCause.RESTARTED)

@@ -98,15 +98,17 @@ class Origins:
         """Return a dead letter's message and destination, or raise Stays if it cannot be sent
         back."""
         if dead_letter is None:
-            raise Stays("it cannot be decoded")
+            raise Stays("the dead letter cannot be decoded")
         topic, about = (
             dead_letters.topic_of(dead_letter.headers),
             dead_letters.origin(dead_letter.headers),
         )
         if not topic:
-            raise Stays("its headers name no topic")
+            raise Stays("the dead letter's headers name no topic to send it back to")
         if topic not in self._partitions:
-            raise OutOfReach(f"its topic {topic} is deleted, or hidden from you")
+            raise OutOfReach(
+                f"the dead letter's original topic {topic} is deleted, or hidden from you"
+            )
         if topic not in self._read:
             raise OutOfReach(
                 f"no group reads {topic} with dead letters in {self._topic}, "
@@ -121,7 +123,10 @@ class Origins:
             # A record that is newer than its dead letter cannot be the original: the topic must
             # have been deleted and created again.
             if message is None or message.timestamp > dead_letter.timestamp:
-                raise Stays(f"it has no copy, and its message can no longer be found in {topic}")
+                raise Stays(
+                    "the dead letter has no copy of the original record, "
+                    f"which can no longer be found in {topic}"
+                )
         return Return(
             dead_letter.offset, topic_partition, message._replace(offset=-1, timestamp=-1)
         )
@@ -152,5 +157,5 @@ class Origins:
 
 def _number(text: bytes, what: str) -> int:
     if not text.isdigit() or len(text) > 18:
-        raise Stays(f"its headers name no {what}")
+        raise Stays(f"the dead letter's headers name no {what}")
     return int(text)

@@ -61,7 +61,7 @@ def read_plan(source: Source) -> dict[TopicAndPartition, list[int]]:
 
 def _entry(entry: Any) -> tuple[TopicAndPartition, list[int]]:
     if not isinstance(entry, dict) or not isinstance(entry.get("topic"), str):
-        raise ValueError("it has no topic")
+        raise ValueError("the entry has no topic")
     replicas, directories = entry.get("replicas"), entry.get("log_dirs")
     if not _is_id(entry.get("partition")):
         raise ValueError("partition is not a whole number of 0 or more")

@@ -267,7 +267,10 @@ async def check_removal(client: Client, broker: int) -> None:
     held = len(there.held_by(broker))
     if held or broker in quorum.voters(await quorum.describe(client)):
         has = f"replicas of {held} partitions" if held else "a vote"
-        raise Failed(f"broker {broker} has {has}", "see `quorate broker decommission`")
+        raise Failed(
+            f"broker {broker} has {has}, so it cannot be removed",
+            "see `quorate broker decommission`",
+        )
     if there.nodes[broker].is_live:
         raise Failed(f"broker {broker} was alive a few seconds ago", "stop it first")
 

@@ -193,7 +193,7 @@ def _of_bytes(one: Type, data: bytes) -> object:
     if one.decimal and one.decimal[0] <= DIGITS_MAX:
         number = int.from_bytes(data, signed=True)
         if abs(number) >= 10 ** one.decimal[0]:
-            raise InvalidData(f"It has a decimal of more than {one.decimal[0]} digits.")
+            raise InvalidData(f"The data has a decimal of more than {one.decimal[0]} digits.")
         return Decimal(f"{number}e-{one.decimal[1]}")
     return avro_data.bytes_text(one, data) if one.decimal or avro_data.is_uuid(one) else data
 

@@ -58,4 +58,6 @@ class FieldCount:
         """Count one field, and raise InvalidData beyond NESTED_FIELDS_MAX."""
         self._count += 1
         if self._count > NESTED_FIELDS_MAX:
-            raise InvalidData(f"Its schema has more than {NESTED_FIELDS_MAX} nested fields.")
+            raise InvalidData(
+                f"The record's schema has more than {NESTED_FIELDS_MAX} nested fields."
+            )

@@ -110,10 +110,10 @@ class ProtobufDecoder:
             batch = self._batch_class.FromString(_as_repeated_field(values))
             clean = batch.SerializeToString()
         except (DecodeError, EncodeError):
-            raise InvalidData(f"It is not a valid message {self._name}.") from None
+            raise InvalidData(f"The data is not a valid message {self._name}.") from None
         batch.DiscardUnknownFields()
         if batch.ByteSize() != len(clean):
-            raise InvalidData(f"It has a field that its schema of {self._name} lacks.")
+            raise InvalidData(f"The data has a field that its schema of {self._name} lacks.")
         is_whole = self.shape.kind != "record" or names == self.shape.by_name.keys()
         return self._copy(None if is_whole else names).read(clean)
 
@@ -272,7 +272,9 @@ def _as_json(descriptor: Any, array: pa.BinaryArray) -> pa.Array:
     try:
         texts = [None if x is None else json_text(as_dict(parse(x))) for x in array.to_pylist()]
     except (DecodeError, json_format.Error, TypeError) as error:
-        raise InvalidData(f"Its {descriptor.full_name} has no form in JSON: {error}") from None
+        raise InvalidData(
+            f"The data's {descriptor.full_name} has no form in JSON: {error}"
+        ) from None
     return pa.array(texts, JSON_TEXT)
 
 

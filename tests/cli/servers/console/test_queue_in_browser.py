@@ -39,7 +39,7 @@ def test_dead_letters_are_replayed_and_one_stays_with_its_reason(dev, browser, c
     values = "return [...document.querySelectorAll('#list .record-value')].map((x) => x.innerText)"
     assert browser.script(values) == ["stray"]
     replay()
-    browser.wait_for("its topic nowhere is deleted", f"{OPEN} .refusal")
+    browser.wait_for("original topic nowhere is deleted", f"{OPEN} .refusal")
     words = ["queue", "dead-letters", "mails", "-o", "json", "-b", dev.ready["bootstrap"]]
     listed = subprocess.check_output([sys.executable, "-m", "cli.main", *words])
     assert json.loads(listed)["value"] == "stray"

@@ -20,7 +20,7 @@ def test_sizes_and_keys_are_checked_through_any_number_of_delay_topics(entrance)
     scene.run(scene.client.create_topic("outer", 1, 3, {"delay.target.topic": "r"}))
     with pytest.raises(ClientError, match="no key, and the target"):
         scene.send(Record(), topic=entrance)
-    with pytest.raises(ClientError, match="can deliver 1000"):
+    with pytest.raises(ClientError, match="accepts at most 1000"):
         scene.send(after("0s", bytes(2000)), topic=entrance)
     scene.send(after("0s", bytes(2_000_000)), topic=entrance, codec=Codec.ZSTD)
     scene.wait(1)
