@@ -102,8 +102,8 @@ def check_model(workload: str, model: str | None) -> None:
         return
     if name != "bank" or "G-single" not in MODELS[model]:
         raise ValueError(
-            f"{workload} checks more than {model} promises: use a workload of transactions, "
-            "such as append"
+            f"the workload {workload} checks more than {model} promises: "
+            "use a workload of transactions, such as append"
         )
 
 

@@ -33,7 +33,9 @@ def check_system(name: str, system: type) -> None:
         said = "An adapter is usually a subclass of jepsen.adapter.Processes"
         raise Unsuitable(f"{name} lacks {', '.join(lacking)}. {said}: see docs/jepsen/adapters.md")
     if isinstance(getattr(system, "expects", None), Expects) and not hasattr(system, "judge"):
-        raise Unsuitable(f"{name} is a system, and its `expects` belongs to the workload")
+        raise Unsuitable(
+            f"{name} is a system, and its `expects` belongs to the workload: move it there"
+        )
 
 
 def failover_of(system: object) -> float | None:

@@ -118,11 +118,13 @@ class Held(Generic[T_co]):
     def check(self) -> None:
         """Raise LeaseLost unless the lease, lock or leadership is certainly still held."""
         if self._failure is not None:
-            raise LeaseLost(f"others may hold the lock now: {self._failure}") from self._failure
+            raise LeaseLost(
+                f"the lock's lease was lost, so others may hold the lock now: {self._failure}"
+            ) from self._failure
         it: Any = self.it
         it.check()
         if self._lost:
-            raise LeaseLost("others may hold the lock now")
+            raise LeaseLost("the lock's lease was lost: others may hold the lock now")
 
     def lose(self, failure: Exception | None = None) -> None:
         """Mark the lease or lock as lost. `failure` is the error that closed the store, if any."""

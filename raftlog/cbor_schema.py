@@ -204,7 +204,9 @@ class Items:
     def _each(self, items: Sequence[Any], convert: _Convert) -> list[Any]:
         low, high = self._bounds
         if not low <= len(items) <= high:
-            raise SchemaError(f"{len(items)} items, the valid range is {low} to {high}")
+            raise SchemaError(
+                f"the list has {len(items)} items, the valid range is {low} to {high}"
+            )
         try:
             return [convert(item) for item in items]
         except SchemaError:

@@ -73,5 +73,5 @@ def values_in(path: Path) -> tuple[list[bytes], bool]:
             return values, False
         values.append(line)
     if not values:
-        raise files.InvalidFile(path, "it has no line to send")
+        raise files.InvalidFile(path, "the file has no line to send")
     return values, True

@@ -202,7 +202,7 @@ def get(
     elif number is not None and subject is None and version is None:
         entry = client.by_id(number)
     else:
-        raise Invalid("give a subject, perhaps with --version, or --id")
+        raise Invalid("choose the schema: give a subject, perhaps with --version, or --id")
     references = entry.references or []
     if output == "json":
         more = {"references": msgspec.to_builtins(references), "schema": entry.schema}

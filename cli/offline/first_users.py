@@ -69,7 +69,7 @@ def _parsed(text: str) -> tuple[str, dict[str, str]]:
         options[option[1]] = option[3] if option[2] is None else option[2]
         position = option.end()
     if found is None or position < len(found[2]) or not options.get("name"):
-        raise _unusable("", f"the form is {FORM}")
+        raise _unusable("", f"the value cannot be parsed: the form is {FORM}")
     if options.get("password") == "":
         raise _unusable(options["name"], "the password is empty")
     return found[1], options

@@ -136,7 +136,9 @@ def _record(found: Any, text: str, errors: str, schemas: Schemas = _NO_SCHEMAS) 
     timestamp = "ts" if "ts" in found else "timestamp_ms"
     for name in (value, timestamp):
         if _OF_KCAT.get(name) in found:
-            raise ValueError(f"only one of {name} and {_OF_KCAT[name]} is possible")
+            raise ValueError(
+                f"the line has both fields, but only one of {name} and {_OF_KCAT[name]} is possible"
+            )
     return Outgoing(
         _field(found, "key", text, errors, schemas),
         _field(found, value, text, errors, schemas),

@@ -48,12 +48,13 @@ class Expects:
     def __post_init__(self) -> None:
         for name in ("writes", "reads", "conditional", "setup"):
             if isinstance(getattr(self, name), str):
-                raise TypeError(f"`{name}` is a list of names, not one name")
+                raise TypeError(f"`{name}` must be a list of names, not one name")
         for name in ("needs", "attempts"):
             tests = getattr(self, name)
             if not isinstance(tests, Mapping) or not all(map(callable, tests.values())):
                 raise TypeError(
-                    f"`{name}` is a dict from a text to a function that tests an operation"
+                    f"wrong type: `{name}` is a dict from a text to a function "
+                    "that tests an operation"
                 )
         if self.keys and self.keys_of is None:
             raise TypeError("`keys` needs `keys_of`, which finds them in an operation")

@@ -118,7 +118,10 @@ class _Reader:
         """Parse one more line, and return the operations that end on it."""
         self._size += len(line) + 1
         if self._size > HISTORY.bytes_max + 1:
-            raise ValueError(f"an operation has at most {HISTORY.bytes_max // MIB} MiB")
+            raise ValueError(
+                "the operation is too large: an operation has at most "
+                f"{HISTORY.bytes_max // MIB} MiB"
+            )
         if self._string:
             end = _STRING_END.match(line)
             self._string.append(end[0] if end else line)
@@ -168,13 +171,13 @@ class _Reader:
             raise ValueError(f"{bracket} without an opening bracket")
         items, self._items = self._items, outer
         if items and items[-1] is _DISCARD:
-            raise ValueError("#_ has no value to drop")
+            raise ValueError("the discard marker #_ has no value to drop")
         if opening == "{":
             self._add(_map(items))
         elif self._outer:
             self._add(items)
         elif outer:
-            raise ValueError("#_ cannot drop all operations")
+            raise ValueError("the discard marker #_ cannot drop all operations")
 
 
 @lru_cache(maxsize=1024)

@@ -96,5 +96,5 @@ def read(path: Path) -> list[SshLogin]:
             except ValueError:
                 raise InvalidFile(path, "write one [USER@]HOST[:PORT] a line", number) from None
     if not found:
-        raise InvalidFile(path, "it names no machine")
+        raise InvalidFile(path, "the file names no machine")
     return found

@@ -106,7 +106,10 @@ class KafkaCompatible(BrokerSystem):
         if count and "start" in given and "stop" not in given:
             raise Unsuitable("With bootstrap, the option start needs stop.")
         if not count and "stop" not in given and given.keys() & {"kill", "pause"}:
-            raise Unsuitable("The options kill and pause need stop: a child process gets signals.")
+            raise Unsuitable(
+                "The options kill and pause need stop: without that option, a node is "
+                "a child process, which is killed and paused with signals."
+            )
         if count and asked not in (None, count):
             raise Unsuitable(
                 f"The option bootstrap has {count} addresses, not {asked}: give one for each node."

@@ -253,7 +253,7 @@ def encode_entry(records: Sequence[r.Record]) -> bytes:
     or out of range."""
     if not 1 <= len(records) <= RECORDS_PER_ENTRY_MAX:
         raise RecordError(
-            f"{len(records)} records in an entry, allowed: 1..{RECORDS_PER_ENTRY_MAX}"
+            f"an entry has {len(records)} records, but must have 1..{RECORDS_PER_ENTRY_MAX}"
         )
     data = cbor2.dumps([ENVELOPE, [_pack(record) for record in records]])
     if len(data) > ENTRY_BYTES_MAX:

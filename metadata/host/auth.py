@@ -140,7 +140,9 @@ def checked_name(name: str) -> str:
     except UnicodeEncodeError:
         raise InvalidRequest(f"the name {name!r} is not text in UTF-8") from None
     if len(name) > changes.NAME_CHARACTERS_MAX:
-        raise InvalidRequest(f"a name has at most {changes.NAME_CHARACTERS_MAX} characters")
+        raise InvalidRequest(
+            f"the name is too long: a name has at most {changes.NAME_CHARACTERS_MAX} characters"
+        )
     return name
 
 

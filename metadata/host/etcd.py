@@ -258,7 +258,9 @@ class EtcdPort:
             finally:
                 serving.cancel()  # The connections end after the next line.
                 self._send_last_responses()
-        raise AssertionError("this should run until it is cancelled")
+        raise AssertionError(
+            "the server of etcd's API has stopped, but should run until it is cancelled"
+        )
 
     def _send_last_responses(self) -> None:
         """Send the watches' last responses before the port closes. The reactor may have stopped

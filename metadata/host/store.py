@@ -392,7 +392,9 @@ class Store(AuthMethods):
         deadline = trio.current_time() + self._timeout_s
         while any(member.node == gone.node for member in await self.members()):
             if trio.current_time() > deadline:
-                raise OutcomeUnknown(f"{address} is removed, but still a voter: keep it running")
+                raise OutcomeUnknown(
+                    f"the removal of {address} has begun, but it is still a voter: keep it running"
+                )
             await trio.sleep(VOTE_CHECK_S)
 
     # --- for subclasses

@@ -39,7 +39,7 @@ def read_pem(path: str, pkcs12: Callable[[bytes], str] | None = None) -> str:
         text = read_text(io.BytesIO(data), CERTIFICATES, latin1=True)
         if "-----BEGIN " in text:
             return text.encode("ascii", "replace").decode()  # around the blocks may be any text
-    raise InvalidFile(path, "it is not in PEM format, nor a DER certificate or a key store")
+    raise InvalidFile(path, "the file is not in PEM format, nor a DER certificate or a key store")
 
 
 def _refusal(path: str, form: str, *, to_pem: bool) -> str:

@@ -51,7 +51,9 @@ def parts_of_log(log: SegmentLog, checked: int | None = None) -> Iterator[bytes]
     def check() -> None:
         is_cut = log.snapshot().position != start or log.last().index < last.index
         if is_cut or log.position(last.index) != last:
-            raise CannotSave("this member has heard from a leader meanwhile: save it again")
+            raise CannotSave(
+                "this member has heard from a leader meanwhile: save the snapshot again"
+            )
 
     def parts() -> Iterator[bytes]:
         yield STALE

@@ -328,7 +328,7 @@ def _read_arguments(arguments: bytes) -> tuple[Sequence[Any], dict[str, Any]]:
             return positional, named
     except (InvalidCbor, TypeError, ValueError):
         pass
-    raise InvalidRequest("a method's arguments are a list and a dict")
+    raise InvalidRequest("the call is malformed: a method's arguments are a list and a dict")
 
 
 def encode_arguments(positional: Sequence[Any], named: dict[str, Any]) -> bytes:

@@ -217,7 +217,7 @@ class SyncObj(metaclass=_StartAfterInit):
                 self.destroy()
                 raise SyncObjException(
                     f"{', '.join(sorted(late))}: set in the constructor after it waited for the "
-                    "members, which may have another value; set it before"
+                    "members, which may have another value; set these attributes before it waits"
                 )
         self._begin()
 
@@ -277,7 +277,10 @@ class SyncObj(metaclass=_StartAfterInit):
         callback: OnDone | None,
     ) -> Any:
         if self.__began and not self.__objects.is_applying:
-            raise SyncObjException(f"{method.name}: _doApply would change this member alone")
+            raise SyncObjException(
+                f"{method.name}: _doApply would change this member alone, "
+                "so it is only allowed while a replicated call is applied"
+            )
         result = self.__objects.run_within(target, method.kind, method.name, arguments, named)
         if callback is not None:
             self.__host.soon(partial(tell, callback, result, FAIL_REASON.SUCCESS))

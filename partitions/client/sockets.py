@@ -176,7 +176,9 @@ class _Connection(SocketConnection):
         if self._buffer is not None and request.API_KEY is wire.ApiKey.FETCH:
             size = int.from_bytes(_filled(opened, memoryview(bytearray(4)), deadline), signed=True)
             if not 0 < size <= self._network.response_bytes_max:
-                raise wire.MalformedFrame(f"a frame of {size} bytes is announced")
+                raise wire.MalformedFrame(
+                    f"a frame of {size} bytes is announced, which is not a valid size"
+                )
             if size > len(self._buffer):
                 self._buffer = memoryview(bytearray(size + size // 2))
             _, response = self._frames.answer(_filled(opened, self._buffer[:size], deadline))

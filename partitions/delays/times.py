@@ -116,7 +116,7 @@ def _calendar_ms(text: str) -> int:
     if found is None:
         raise ValueError(_FORMS)
     if found[4] is None:
-        raise ValueError("it has no time zone: add Z for UTC, or an offset like +02:00")
+        raise ValueError("the value has no time zone: add Z for UTC, or an offset like +02:00")
     try:
         moment = datetime.fromisoformat(f"{found[1]}{found[2] or ''}{found[4]}")
     except ValueError:

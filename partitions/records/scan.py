@@ -136,7 +136,7 @@ def _skip(data: bytes, at: int, least: int = -1) -> int:
     null."""
     length, at = read_varint(data, at)
     if length < least:
-        raise invalid(f"a field of the record has the invalid length {length}")
+        raise invalid(f"the record has the invalid length {length} inside")
     return at + max(length, 0)
 
 

@@ -174,7 +174,9 @@ def decode_manifest(data: bytes, name: str) -> SnapshotManifest:
     at = _frame_bytes(data)
     manifest, lengths = decode_manifest_frame(data[:at], name)
     if at + sum(lengths) != len(data):
-        raise CorruptLog(f"{name}: {len(data)} bytes instead of {at + sum(lengths)}")
+        raise CorruptLog(
+            f"{name}: the snapshot has {len(data)} bytes instead of {at + sum(lengths)}"
+        )
     try:
         pages = [
             RemoteIndexPage(data[low:high]) for low, high in pairwise(accumulate([at, *lengths]))

@@ -55,7 +55,9 @@ class Frames:
         while at + _SIZE.size <= end:
             (size,) = _SIZE.unpack_from(view, at)
             if not 0 < size <= self._bytes_max:
-                raise MalformedFrame(f"a frame of {size} bytes is announced")
+                raise MalformedFrame(
+                    f"a frame of {size} bytes is announced, which is not a valid size"
+                )
             start = at + _SIZE.size
             at = start + size
             if at <= end:
@@ -96,7 +98,7 @@ class WireClient:
         """Decode the next response frame into its correlation id and body, or raise
         MalformedFrame."""
         if not self._open:
-            raise MalformedFrame("a response without a request")
+            raise MalformedFrame("a response without a request has arrived")
         wanted, kind, version = self._open.popleft()
         answered, body = decode_response(kind, version, frame)
         if answered != wanted:

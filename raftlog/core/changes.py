@@ -67,7 +67,10 @@ def _check_target(
     if len({member.node for member in members}) < len(members):
         raise Misconfigured(f"group {group}: a node can hold only one replica of a group")
     if max(len(voters), len(learners)) > MAX_MEMBERS:
-        raise Misconfigured(f"group {group}: at most {MAX_MEMBERS} voters and as many learners")
+        raise Misconfigured(
+            f"group {group}: the configuration is too large: "
+            f"at most {MAX_MEMBERS} voters and as many learners are allowed"
+        )
 
 
 def _check_open(replica: RaftReplica, leader: RaftLeader) -> None:

@@ -91,7 +91,9 @@ def encode_configuration(configuration: Configuration) -> bytes:
     parts = [bytes((_VERSION,))]
     for members in configuration:
         if len(members) > MAX_MEMBERS:
-            raise ValueError(f"a configuration lists at most {MAX_MEMBERS} replicas")
+            raise ValueError(
+                f"a configuration lists at most {MAX_MEMBERS} replicas, not {len(members)}"
+            )
         parts.append(bytes((len(members),)))
         for member in members:
             parts.append(_MEMBER.pack(member.node, len(member.directory)) + member.directory)

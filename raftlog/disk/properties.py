@@ -169,7 +169,9 @@ def _check(properties: Properties) -> None:
         if not 0 <= node_id <= NODE_ID_MAX:
             raise ValueError(f"node id {node_id} is not within 0..{NODE_ID_MAX}")
         if len(directory_id) != DIRECTORY_ID_BYTES:
-            raise ValueError(f"a directory id has {DIRECTORY_ID_BYTES} bytes")
+            raise ValueError(
+                f"a directory id has {DIRECTORY_ID_BYTES} bytes, not {len(directory_id)}"
+            )
     if len(properties.formatting) not in (0, FORMATTING_BYTES):
         raise ValueError(f"the value of `formatting` must have {FORMATTING_BYTES} bytes")
     if not properties.cluster_id or not properties.cluster_id.isprintable():

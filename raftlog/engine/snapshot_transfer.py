@@ -196,7 +196,10 @@ class SpooledSnapshot:
         """Buffer the chunk `data`. Raises ValueError unless `cursor` is where the previous chunk
         ended."""
         if cursor != self.received_bytes:
-            raise ValueError(f"snapshot chunk at {cursor} does not follow {self.received_bytes}")
+            raise ValueError(
+                f"snapshot chunk at byte {cursor} does not follow "
+                f"{self.received_bytes} bytes received"
+            )
         if not cursor:
             self._before_write(data)
         self._chunks.append(data)

@@ -322,7 +322,9 @@ class BufferedSnapshot:
         if cursor + len(data) > SNAPSHOT_BYTES_MAX:
             raise ValueError(f"the snapshot is larger than the limit of {SNAPSHOT_BYTES_MAX} bytes")
         if cursor > len(self._data):
-            raise ValueError(f"snapshot chunk at {cursor} does not follow {len(self._data)}")
+            raise ValueError(
+                f"snapshot chunk at byte {cursor} does not follow {len(self._data)} bytes received"
+            )
         self._data[cursor : cursor + len(data)] = data
 
     def install(self) -> None:

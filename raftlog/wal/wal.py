@@ -303,7 +303,9 @@ class Wal:
         """
         state = self._open[group]
         if first_index < 1:
-            raise ValueError(f"group {group}: cannot truncate at {first_index}")
+            raise ValueError(
+                f"group {group}: cannot truncate at {first_index}: entries begin at index 1"
+            )
         self._row(RecordKind.TRUNCATE, group, first_index)
         state.truncate(first_index - 1)
         for change in (*self._contents.pending, *self._changes):

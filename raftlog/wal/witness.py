@@ -151,7 +151,7 @@ def _decode(path: str, slot: bytes) -> int:
         return 0
     if version != VERSION:
         raise CorruptLog(
-            f"{path}: its format version is {version}, this release reads {VERSION}; start the "
-            "release that wrote it"
+            f"{path}: the file's format version is {version}, this release reads {VERSION}; "
+            "start the release that wrote it"
         )
     return int(number)

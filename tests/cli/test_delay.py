@@ -128,7 +128,7 @@ def test_delayed_records_go_to_the_delay_topic_or_nowhere(quorate, broker, sent,
     [
         ("--delay 90", "--delay='90' is not allowed: the delay has no unit"),
         ("--delay=", "--delay is empty"),
-        ("--at 2030-01-01T09:00", "it has no time zone"),
+        ("--at 2030-01-01T09:00", "value has no time zone"),
         ("--at 1h", "--at='1h' is not allowed"),
         ("--delay 1s --at 2030-01-01T09:00Z", "--delay excludes --at"),
         ("--delay 1s -H deliver-at=1", "excludes the headers"),

@@ -63,7 +63,7 @@ def take_over(dry_run: bool, force: bool, output: str, target: Target) -> None:
     )
     if found.owner_active and not force:
         raise Failed(
-            f"the owner seems to be running: it renewed its token {age_s} s ago. If this cluster "
-            "is a clone, do not take over. Otherwise stop the other cluster and wait a minute, "
-            "or add --force"
+            "another cluster owns the object store, and the owner seems to be running: "
+            f"it renewed its token {age_s} s ago. If this cluster is a clone, do not take over. "
+            "Otherwise stop the other cluster and wait a minute, or add --force"
         )

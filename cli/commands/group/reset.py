@@ -151,7 +151,7 @@ def _from_file(
     require_one_choice(names, all_groups)
     rows = read_csv(file)
     if None in rows and len(names) != 1:
-        raise InvalidFile(file, "it has no column of groups: give one GROUP")
+        raise InvalidFile(file, "the file has no column of groups: give one GROUP")
     plans: dict[str, Plan] = {}
     for group in names or map(str, rows):
         offsets = {
@@ -162,9 +162,9 @@ def _from_file(
         if offsets:
             plans[group] = offsets
         elif names:
-            raise InvalidFile(file, f"it has no such offsets for group {group!r}")
+            raise InvalidFile(file, f"the file has no such offsets for group {group!r}")
     if not plans:
-        raise InvalidFile(file, "it has no offsets of these topics")
+        raise InvalidFile(file, "the file has no offsets of these topics")
     return plans
 
 

@@ -90,7 +90,9 @@ def _checked_entity(entity: QuotaEntity) -> QuotaEntity:
         raise _invalid("entity: an address cannot be combined with a user or a client id")
     for name in entity:
         if name is not None and len(name) > NAME_CHARACTERS_MAX:
-            raise _invalid(f"entity: a name has at most {NAME_CHARACTERS_MAX} characters")
+            raise _invalid(
+                f"entity: a name is too long: a name has at most {NAME_CHARACTERS_MAX} characters"
+            )
     if not entity.ip:
         return entity
     try:

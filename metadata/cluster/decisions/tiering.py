@@ -136,7 +136,7 @@ def check_store(
     topics have objects there that are not declared as moved."""
     if resource != ALL_BROKERS:
         if changed.get(URL) is not None or changed.get(MOVED_FROM) is not None:
-            raise _invalid(f"a cluster has one {URL}: set it for all brokers")
+            raise _invalid(f"a cluster has one {URL}: set it for all brokers, not for a single one")
         return
     former = plain_url(image.config(ALL_BROKERS).get(URL, ""))
     wanted = plain_url(changed.get(URL) or "")

@@ -43,7 +43,7 @@ def add_voter(image: MetadataImage, node: int, directory: bytes) -> Decision[Vot
     if node in image.voters:
         raise MetadataError(ErrorCode.DUPLICATE_VOTER, f"broker {node} already has a vote")
     if len(image.voters) == VOTERS_MAX:
-        raise _invalid(f"there can be only {VOTERS_MAX} voters")
+        raise _invalid(f"no voter can be added: there can be only {VOTERS_MAX} voters")
     return _set(image, (*image.voters, node))
 
 

@@ -134,7 +134,7 @@ def _read_flag(value: Any, _depth: int) -> bool:
 
 def _read_text(value: Any, _depth: int) -> str:
     if type(value) is not str:
-        raise TypeError("text must be a string")
+        raise TypeError("a text field must be a JSON string")
     return value
 
 

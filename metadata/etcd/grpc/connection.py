@@ -232,7 +232,7 @@ class GrpcConnection:
     def _open(self, last: int, stream: int, head: Head | None) -> None:
         """Start a call on a new stream. `last` is set if the client will send no DATA."""
         if not stream & 1:
-            raise violation("streams of clients have odd numbers")
+            raise violation("the stream's number is even, but streams of clients have odd numbers")
         self._last_stream = stream
         calls = self._calls
         if head is None:
@@ -255,7 +255,7 @@ class GrpcConnection:
         self._credit.spend()
         _check_size(payload, 5)
         if not stream:
-            raise violation("PRIORITY without a stream")
+            raise violation("the client sent PRIORITY without a stream")
 
     def _on_reset(self, flags: int, stream: int, payload: bytes) -> None:
         self._credit.spend()
@@ -267,9 +267,11 @@ class GrpcConnection:
         calls = self._calls
         self._credit.spend(1 + len(calls.open) // 32)  # each call's window may change
         if stream:
-            raise violation("SETTINGS for a stream")
+            raise violation("the client sent SETTINGS for a stream, not for the connection")
         if len(payload) % 6 or (flags & ACK and payload):
-            raise Http2ProtocolError(Http2ErrorCode.FRAME_SIZE_ERROR, "SETTINGS of a wrong size")
+            raise Http2ProtocolError(
+                Http2ErrorCode.FRAME_SIZE_ERROR, "the client sent SETTINGS of a wrong size"
+            )
         if flags & ACK:
             return
         window = calls.window
@@ -282,13 +284,13 @@ class GrpcConnection:
         self._output.add(frames.frame(frames.SETTINGS, ACK, 0, b""))
 
     def _on_push(self, flags: int, stream: int, payload: bytes) -> None:
-        raise violation("PUSH_PROMISE from a client")
+        raise violation("PUSH_PROMISE from a client is not allowed")
 
     def _on_ping(self, flags: int, stream: int, payload: bytes) -> None:
         self._credit.spend()
         _check_size(payload, 8)
         if stream:
-            raise violation("PING for a stream")
+            raise violation("the client sent PING for a stream, not for the connection")
         if not flags & ACK:
             self._output.add(frames.frame(frames.PING, ACK, 0, payload))
 
@@ -297,7 +299,7 @@ class GrpcConnection:
         calls."""
         self._credit.spend()
         if stream:
-            raise violation("GOAWAY for a stream")
+            raise violation("the client sent GOAWAY for a stream, not for the connection")
 
     def _on_window_update(self, flags: int, stream: int, payload: bytes) -> None:
         self._credit.spend()

@@ -111,5 +111,5 @@ def without_padding(flags: int, payload: bytes) -> bytes:
     if flags & HAS_PRIORITY:
         start += 5
     if start > end:
-        raise violation("more padding than payload")
+        raise violation("the frame has more padding than payload")
     return payload[start:end]

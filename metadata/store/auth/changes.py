@@ -114,6 +114,8 @@ class PasswordHash:
             found = _HASH.fullmatch(raw)
             if not raw or (found and 4 <= int(found[1]) <= COST_MAX):
                 return raw
-        raise SchemaError(f"not a bcrypt hash with a cost of 4 to {COST_MAX}")
+        raise SchemaError(
+            f"the password's hash is not a bcrypt hash with a cost of 4 to {COST_MAX}"
+        )
 
     pack = unpack

@@ -118,10 +118,13 @@ class Auth:
 
     def _enable(self, change: ChangeAuth) -> bool:
         if ROOT not in self.users:
-            raise AuthRefused("add the user root first", AuthErrorReason.NO_ROOT_USER)
+            raise AuthRefused(
+                "to enable authentication, add the user root first", AuthErrorReason.NO_ROOT_USER
+            )
         if ROOT not in self.users[ROOT].roles:
             raise AuthRefused(
-                "grant the role root to the user root first", AuthErrorReason.NO_ROOT_ROLE
+                "to enable authentication, grant the role root to the user root first",
+                AuthErrorReason.NO_ROOT_ROLE,
             )
         self.enabled = True
         return False
@@ -217,7 +220,10 @@ class Auth:
 
     def _grow(self, size: int) -> None:
         if self._bytes + size > BYTES_MAX:
-            raise TooLarge(f"users and roles may have {BYTES_MAX} bytes together", BYTES_MAX)
+            raise TooLarge(
+                f"the change is too large: users and roles may have {BYTES_MAX} bytes together",
+                BYTES_MAX,
+            )
         self._bytes += size
 
     # --- as a whole

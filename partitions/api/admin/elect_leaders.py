@@ -194,7 +194,8 @@ class _ElectionRequest:
         leader = state.leader
         if leader is not None and (self._kind == UNCLEAN or leader.node == preferred):
             raise KafkaError(
-                ErrorCode.ELECTION_NOT_NEEDED, f"node {leader.node} leads the partition"
+                ErrorCode.ELECTION_NOT_NEEDED,
+                f"no election is needed: node {leader.node} leads the partition",
             )
         if self._kind == UNCLEAN:
             raise KafkaError(ErrorCode.ELIGIBLE_LEADERS_NOT_AVAILABLE, UNCLEAN_REFUSED)

@@ -32,7 +32,10 @@ def alter(
         (topic.name, part.partition_index) for topic in request.topics for part in topic.partitions
     )
     if times.total() > ITEMS_MAX:
-        raise KafkaError(ErrorCode.INVALID_REQUEST, f"at most {ITEMS_MAX} partitions at once")
+        raise KafkaError(
+            ErrorCode.INVALID_REQUEST,
+            f"the request is too large: reassign at most {ITEMS_MAX} partitions at once",
+        )
     items, topics = RequestItems[altering.ReassignablePartitionResponse](), []
     for topic in request.topics:
         answers = []

@@ -160,11 +160,16 @@ def delete(
         answer = delete_topics.DeletableTopicResult(name=name, topic_id=topic_id, error_code=0)
         try:
             if times[name, topic_id] > 1:
-                raise KafkaError(ErrorCode.INVALID_REQUEST, "the topic is duplicated")
+                raise KafkaError(
+                    ErrorCode.INVALID_REQUEST, "the topic is duplicated in the request"
+                )
             topic = _found(services, context, name, topic_id)
             answer.name, answer.topic_id = topic.name, topic.topic_id
             if name is not None and times[None, topic.topic_id]:
-                raise KafkaError(ErrorCode.INVALID_REQUEST, "the topic is given by name and by id")
+                raise KafkaError(
+                    ErrorCode.INVALID_REQUEST,
+                    "the topic is given by name and by id: give only one of them",
+                )
             _check_not_registry(services, topic)
             items.ask(answer, {"topic_id": topic.topic_id}, f"topic:{topic.name}")
         except KafkaError as error:

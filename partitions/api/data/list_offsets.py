@@ -408,7 +408,10 @@ def delete_records(
 
 def _trim_offset(replica: Replica, offset: int) -> int:
     if replica.config.compacts and not replica.config.deletes:
-        raise KafkaError(ErrorCode.POLICY_VIOLATION, "a compacted topic's records are not deleted")
+        raise KafkaError(
+            ErrorCode.POLICY_VIOLATION,
+            "a compacted topic's records are not deleted by DeleteRecords",
+        )
     if offset == HIGH_WATERMARK:
         return replica.high_watermark
     if not 0 <= offset <= replica.high_watermark:

@@ -36,7 +36,10 @@ class BatchParts:
         if len(data) != position or position + len(part) > size:
             raise KafkaError(ErrorCode.REQUEST_TIMED_OUT, "a part of the batch is missing")
         if size + sum([each.size for each in self._begun.values()]) > self._bytes_max:
-            raise KafkaError(ErrorCode.REQUEST_TIMED_OUT, "other large batches are being received")
+            raise KafkaError(
+                ErrorCode.REQUEST_TIMED_OUT,
+                "this batch cannot be accepted now: other large batches are being received",
+            )
         data += part
         if len(data) == size:
             return bytes(data)

@@ -90,7 +90,7 @@ class IndexRun:
         """Open an index file by reading its header and its directory of pages."""
         header = decode_header(_read(files, path, HEADER_BYTES, 0))
         if header is None:
-            raise RunDamaged(path, "it has no intact header")
+            raise RunDamaged(path, "the index file has no intact header")
         extent, file_range = header
         data = _checked(
             path, file_range, _read(files, path, file_range.length, file_range.position)
@@ -308,7 +308,7 @@ def _read(files: FileCache, path: str, length: int, position: int) -> bytes:
     try:
         return files.read(path, length, position)
     except CorruptLog as error:
-        raise RunDamaged(path, "it is missing or unreadable") from error
+        raise RunDamaged(path, "the index file is missing or unreadable") from error
 
 
 def _checked(path: str, file_range: FileRange, data: bytes) -> bytes:

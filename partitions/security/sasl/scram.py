@@ -102,7 +102,9 @@ class ScramExchange:
         if not hmac.compare_digest(found["nonce"][-len(self._nonce) :], self._nonce):
             raise SaslFailed("the nonce belongs to another authentication", keys.user)
         if _decoded(found["header"]) != self._header.encode():
-            raise SaslFailed("the messages contradict each other", keys.user)
+            raise SaslFailed(
+                "the client's first and last messages contradict each other", keys.user
+            )
         signed = f"{self._signed},{found['bare']}".encode()
         credential = keys.credential
         if not self._proves(_decoded(found["proof"]), signed, credential) or not keys.exists:

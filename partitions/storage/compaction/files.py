@@ -140,7 +140,9 @@ def open_compacted(
     for each in found:
         size = each.unchecked_bytes = each.file.size()
         if size != each.size:
-            raise CorruptLog(f"{each.log_path}: {size} bytes instead of {each.size}. {ADVICE}")
+            raise CorruptLog(
+                f"{each.log_path}: the file has {size} bytes instead of {each.size}. {ADVICE}"
+            )
         if not files.fs.exists(each.index_path):
             raise CorruptLog(f"{each.index_path} is missing. {ADVICE}")
     return found

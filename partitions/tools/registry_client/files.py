@@ -30,19 +30,23 @@ def read_schema(path: Path, given_type: str | None, type_option: str = "--type")
     is_proto = (given_type or _EXTENSIONS.get(files.extension(path))) == "PROTOBUF"
     text = read_proto(path) if is_proto else files.read_text(path, SCHEMAS)
     if not text.strip():
-        raise InvalidFile(path, "it is empty")
+        raise InvalidFile(path, "the file is empty")
     bare = without_comments(text)
     kind = given_type or _EXTENSIONS.get(files.extension(path))
     if kind == "PROTOBUF" or (kind is None and _PROTO.match(bare)):
         return "PROTOBUF", text
     if kind is None and re.match(r"\s*(@namespace|protocol|namespace)\b", bare):
-        raise InvalidFile(path, "it is Avro IDL: `avro-tools idl2schemata` converts it to .avsc")
+        raise InvalidFile(
+            path, "the file is Avro IDL: `avro-tools idl2schemata` converts it to .avsc"
+        )
     document = files.parse_json(bare, path)
     if isinstance(document, dict) and "type" not in document and _is_schema(document.get("schema")):
-        raise InvalidFile(path, "it has a schema inside a request: `jq -r .schema` takes it out")
+        raise InvalidFile(
+            path, "the file has a schema inside a request: `jq -r .schema` takes it out"
+        )
     kind = kind or _type_of(document)
     if kind is None:
-        raise InvalidFile(path, f"it may be Avro or JSON Schema: give {type_option}")
+        raise InvalidFile(path, f"the file may be Avro or JSON Schema: give {type_option}")
     return kind, bare
 
 

@@ -193,7 +193,9 @@ def parse(text: str) -> EventSchedule:
         except (ValueError, IndexError) as error:
             raise Misconfigured(f"line {number} cannot be read: {line!r}: {error}") from None
     if not settings or not events:
-        raise Misconfigured("a schedule opens with a `group` line, and events follow")
+        raise Misconfigured(
+            "the schedule is incomplete: a schedule opens with a `group` line, and events follow"
+        )
     return EventSchedule(SimOptions(seed=0, timing=timing, **settings), tuple(events))
 
 
@@ -211,7 +213,7 @@ def _commands(text: str) -> Iterator[tuple[int, str]]:
 
 def _event(word: str, rest: list[str]) -> ScheduleEvent:
     if word not in WORDS:
-        raise ValueError(f"the commands are group, timing, {', '.join(WORDS)}")
+        raise ValueError(f"{word!r} is unknown: the commands are group, timing, {', '.join(WORDS)}")
     node, peer = _node(rest.pop(0)), 0
     if word in _WITH_PEER:
         peer = _node(rest.pop(0))

@@ -79,7 +79,9 @@ async def control(visit: Visit, broker: str, command: str) -> Done:
     if dev is None or command not in COMMANDS or broker not in map(str, await dev.states()):
         raise ViewRefused("Only the brokers of `quorate dev` can be stopped and started here.", 404)
     if not _may_stop(visit, await visit.health()):
-        raise ViewRefused("This needs permission to alter the cluster.", 403)
+        raise ViewRefused(
+            "Stopping or starting a broker needs permission to alter the cluster.", 403
+        )
     if not await dev.send(command, int(broker)):
         raise ViewRefused("`quorate dev` does not respond.", 503)
     return Done(f"Broker {broker} {_DONE[command]}.", "/consensus")

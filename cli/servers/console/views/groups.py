@@ -111,7 +111,7 @@ async def preview(visit: Visit, group: str) -> Data:
                 or error.__cause__ is not None
             ):
                 raise
-            raise ViewRefused(f"This cannot be reset: {error.reason}.", 400) from None
+            raise ViewRefused(f"The offsets cannot be reset: {error.reason}.", 400) from None
     shifts = [each for each in map(_change, rows) if each is not None]
     fields = {name: visit.text(name) for name in ("to", "topic", "partitions")}
     return {

@@ -46,7 +46,7 @@ def read_plan(source: Source) -> dict[TopicAndPartition, list[int]]:
     if not isinstance(entries, list) or not entries:
         raise InvalidFile(source, f"there are no partitions; a reassignment is like {_EXAMPLE}")
     if document.get("version", 1) != 1:
-        raise InvalidFile(source, "its version is not supported; only version 1 is")
+        raise InvalidFile(source, "the file's version is not supported; only version 1 is")
     plan: dict[TopicAndPartition, list[int]] = {}
     for position, entry in enumerate(entries, 1):
         try:
