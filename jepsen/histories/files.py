@@ -159,7 +159,7 @@ def read(path: Path) -> Iterable[Op]:
         return recording
     history = list(recording)  # a pipe can be read only once
     if recording.truncated:
-        raise InvalidFile(path, "the file's last line is incomplete")
+        raise InvalidFile(path, "its last line is incomplete")
     return history
 
 

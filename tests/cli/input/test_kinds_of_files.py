@@ -90,7 +90,7 @@ def test_a_huge_file_is_refused_with_a_sentence(quorate, line, endless, default,
     result = quorate(*line.format(name).split())
     assert result.code in (2, 5, 255)
     assert re.sub(r"^checking the history .*\n", "", result.err).count("\n") == 1
-    assert re.search(f"{name}.*: (larger than|this is not text|the file is not a snap)", result.err)
+    assert re.search(f"{name}.*: (larger than|this is not text|it is not a snapshot)", result.err)
     assert not default.seen()
 
 

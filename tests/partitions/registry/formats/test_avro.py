@@ -230,7 +230,7 @@ def test_a_value_that_does_not_fit_is_named(schema: object, value: object, cause
         ("string", b"\x08ab", "ends in the middle"),
         ("string", b"\x01", "ends in the middle"),
         ("int", b"\x02\x02", "1 bytes follow"),
-        (enum("A"), b"\x01", "number -1 of 1"),
+        (enum("A"), b"\x01", "index -1 in a union or enum of only 1"),
         (array("null"), b"\xfe" + b"\xff" * 8 + b"\x01", "more values than the limit"),
         (record(n=["null", "R"]), b"\x02" * 100_000, "nested too deeply"),
     ],
