@@ -29,7 +29,8 @@ def describe_faults(outcome: RunOutcome) -> list[str]:
     """Describe each fault with the affected nodes."""
     begun = [op for op in outcome.history if op.process == NEMESIS and op.f != HEAL]
     met = [op.value for op in begun if op.value is not None]
+    steps = sorted((step for _, step in outcome.plan.steps()), key=lambda step: step.at_s)
     return [
         f"{step.at_s:.3f} s, for {step.lasts_s:.3f} s: {step.fault} {whom}"
-        for (_, step), whom in zip(outcome.plan.steps(), met, strict=False)
+        for step, whom in zip(steps, met, strict=False)
     ]
