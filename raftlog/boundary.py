@@ -27,18 +27,22 @@ from raftlog.seams import Reactor, Timer
 log = get_logger()
 
 EVENT = "unexpected exception contained"
-"""A contained exception is logged under this event name."""
+"""An unexpected exception that fails only one request or task, and not the process, is logged under
+this event name."""
 RECENT_US = 15 * 60 * 1_000_000
-"""Health reports show a contained exception for this long after it last occurred."""
+"""Health reports show an unexpected exception that the process has survived for this long after it
+last occurred."""
 PAUSE_US = 5_000_000
 """A failed run of a periodic task is retried after this time, unless the task has scheduled its
 next run itself."""
 PLACES_MAX = 200
-"""Contained exceptions are counted separately for at most this many places where they were caught.
-The rest are counted together as `OTHERS`."""
+"""Unexpected exceptions that the process survives are counted by the label of the code that caught
+them, such as "request Produce", for at most this many labels. The rest are counted together as
+`OTHERS`."""
 OTHERS = "others"
 CAUSES_MAX = 8
-"""At most this many different exceptions are logged for each place that catches them."""
+"""At most this many different unexpected exceptions are logged for each label of the code that
+catches them, such as "request Produce". Further ones are only counted."""
 
 _REFUSALS = (
     errors.NotLeader,
@@ -48,8 +52,8 @@ _REFUSALS = (
     errors.GroupOffline,
 )
 _REFUSERS = ("raftlog.core.", "raftlog.engine.group.")
-"""These modules raise `_REFUSALS` to refuse a call before they change anything, so that is not
-fatal."""
+"""An exception that passes through raftlog's core or engine normally ends the process. The errors
+in `_REFUSALS` do not if these modules raise them, because they do so before changing any state."""
 _WRITES = frozenset({"pwrite", "sync", "sync_directory"})
 """An OSError from one of these methods of `seams.File` or `seams.FileSystem` is a failed write, and
 always ends the process."""
@@ -71,7 +75,8 @@ class ContainedFault(NamedTuple):
     is_recent: bool
 
     def sentence(self) -> str:
-        """Describe the contained exceptions in one sentence for a health report."""
+        """Return one sentence for a health report, which says which unexpected exception the
+        process has survived, where, and how often."""
         times = "once" if self.total == 1 else f"{self.total} times"
         return f"an unexpected {self.error} was contained in {self.place} ({times}): see the log"
 
@@ -85,8 +90,8 @@ class _Place:
 
 
 class Contained(NamedTuple):
-    """This records one contained exception and where it was caught, for tests that use
-    `watching`."""
+    """This records one unexpected exception that did not end the process, and where it was caught.
+    Tests collect these with `watching`."""
 
     place: str
     error: Exception
@@ -97,11 +102,12 @@ _watchers: list[tuple[str | None, list[Contained]]] = []
 
 @contextmanager
 def watching(*, expected: str | None = None) -> Iterator[list[Contained]]:
-    """Collect, for a test, the exceptions that any boundary of this process contains. Of nested
-    blocks, the innermost one that matches gets each exception.
+    """Collect, for a test, the unexpected exceptions that this process catches and survives during
+    the `with` block. If such blocks are nested, the innermost one that matches gets each exception.
 
-    With `expected`, only places whose label has that prefix match, and even a strict boundary
-    contains their exceptions.
+    With `expected`, only exceptions match whose place (the label of the code that caught them, such
+    as "request Produce") has that prefix. They are then survived even by a `Boundary` that is set
+    to treat every exception as fatal.
     """
     watcher: tuple[str | None, list[Contained]] = (expected, [])
     _watchers.append(watcher)
@@ -112,8 +118,8 @@ def watching(*, expected: str | None = None) -> Iterator[list[Contained]]:
 
 
 def _tell_watchers(place: str, error: Exception) -> bool:
-    """Pass a contained exception to the innermost matching `watching` block, and return whether
-    that test expects it."""
+    """Hand an unexpected, non-fatal exception to the innermost test that collects those caught at
+    `place` (see `watching`). Return whether that test has declared it as expected."""
     for expected, seen in reversed(_watchers):
         if place.startswith(expected or ""):
             seen.append(Contained(place, error))
@@ -126,7 +132,8 @@ def _raise(error: Exception) -> None:
 
 
 class Boundary:
-    """Decides about the unexpected exceptions of one process, and counts those that it contains."""
+    """Decides whether an unexpected exception ends the process, or only the request or task in
+    which it was raised. It logs and counts those that the process survives."""
 
     def __init__(
         self,
@@ -150,21 +157,27 @@ class Boundary:
         self.protect("raftlog.core", "raftlog.engine", "raftlog.wal", "raftlog.disk")
 
     def protect(self, *modules: str) -> None:
-        """Declare modules or packages as protected. An exception that passes through one ends the
-        process, unless all its frames there are of functions marked `only_reads`."""
+        """Declare modules or packages whose state must not be left half changed. An unexpected
+        exception that passes through one ends the process, unless all its frames there are of
+        functions marked `only_reads`."""
         self._protected += tuple([f"{module}." for module in modules])
 
     def deliberate(self, *kinds: type[Exception]) -> None:
-        """Declare exception types that protected modules raise on purpose, so that another error
-        raised while handling one is not fatal for that reason."""
+        """Declare exception types that are part of normal operation, even when they come from a
+        module in which unexpected exceptions are fatal (see `protect`).
+
+        If a handler of such an exception then fails, the original one in its chain does not make
+        the new error fatal.
+        """
         self._deliberate += kinds
 
     def contain(self, place: str, error: Exception) -> bool:
-        """Contain an unexpected exception that was caught at `place`, or end the process.
+        """Handle an unexpected exception that was caught at `place`: log and count it, or end the
+        process if it is fatal (see `is_fatal`).
 
         `place`, such as "request Produce", becomes a metric's label, so it must not include names
-        of topics or clients. If the result is True, abandon the request or the run, and continue.
-        If it is False, the process is ending, so send no response.
+        of topics or clients. If the result is True, abandon the request or task, and continue. If
+        it is False, the process is ending, so send no response.
         """
         is_fatal = self.is_fatal(error)
         is_expected = not is_fatal and _tell_watchers(place, error)
@@ -185,8 +198,8 @@ class Boundary:
         return True
 
     def run(self, place: str, callback: Callable[..., object], *args: object) -> bool:
-        """Call `callback(*args)`, pass any exception to `contain`, and return whether the call
-        succeeded."""
+        """Call `callback(*args)`, and return whether it succeeded. An exception is logged and
+        counted under the label `place`, or ends the process if it is fatal (see `contain`)."""
         try:
             callback(*args)
         except Exception as error:
@@ -195,8 +208,8 @@ class Boundary:
         return True
 
     def faults(self) -> list[ContainedFault]:
-        """Return a summary for each place at which an exception was contained since the process
-        started."""
+        """Return a summary of the unexpected exceptions that the process has survived since it
+        started, one for each place in the code that caught some."""
         since_us = self._now_us() - RECENT_US
         return [
             ContainedFault(place, known.total, known.error, known.last_us > since_us)
@@ -204,7 +217,8 @@ class Boundary:
         ]
 
     def is_fatal(self, error: BaseException) -> bool:
-        """Return whether `error` is a failed disk write, or has passed through a protected module.
+        """Return whether `error` must end the process: it is a failed disk write, or has passed
+        through a module whose state it may have left half changed (see `protect`).
 
         The exceptions that it wraps are checked too, so raising another one in their place hides
         nothing.
@@ -253,8 +267,9 @@ def _frames(error: BaseException) -> list[Frame]:
 
 
 def boundary_of(reactor: Reactor) -> Boundary:
-    """Return the exception boundary of the engine that owns `reactor`. For any other reactor,
-    return a strict boundary, which raises every exception again."""
+    """Return the `Boundary` of the engine that owns `reactor`, which decides whether an
+    unexpected exception ends the process. If no engine owns it, return one that raises every
+    exception again."""
     boundary: Boundary | None = getattr(reactor, "boundary", None)
     return boundary or Boundary(reactor.now_us, strict=True)
 
@@ -264,7 +279,8 @@ class PeriodicTask:
     retried later."""
 
     def __init__(self, reactor: Reactor, name: str, work: Callable[[], object]) -> None:
-        """`work` performs one run, and calls `after` to schedule the next one."""
+        """`work` is the function to run periodically. It must call `after` itself to schedule its
+        next run."""
         self._reactor = reactor
         self._boundary = boundary_of(reactor)
         self._place = f"duty {name}"  # "duty" is the released spelling in metrics and logs
@@ -273,7 +289,7 @@ class PeriodicTask:
 
     @property
     def is_due(self) -> bool:
-        """Return whether a next run is scheduled."""
+        """Return whether the periodic task's timer is set for another run."""
         return self._timer is not None
 
     def after(self, delay_us: int) -> None:
@@ -282,18 +298,21 @@ class PeriodicTask:
         self._timer = self._reactor.call_at(self._reactor.now_us() + delay_us, self._fire)
 
     def cancel(self) -> None:
-        """Cancel the scheduled run. The task stays idle until `after` or `run` is called."""
+        """Cancel the periodic task's next run. The task stays idle until `after` or `run` is
+        called."""
         if self._timer is not None:
             self._timer.cancel()
             self._timer = None
 
     def run(self) -> bool:
-        """Run the work now, and return whether it finished without an exception."""
+        """Run the periodic task's function now, and return whether it finished without an
+        exception."""
         return self.step(self._work)
 
     def step(self, callback: Callable[..., object], *args: object) -> bool:
-        """Call `callback(*args)` as part of a run, for example when a background job has finished,
-        and return whether it succeeded. After an exception, a retry of the task is scheduled."""
+        """Call `callback(*args)` on behalf of this periodic task, for example to continue when a
+        background job has finished, and return whether it succeeded. An exception is handled like
+        one from the task's own function, and schedules a retry of the task."""
         if self._boundary.run(self._place, callback, *args):
             return True
         if self._timer is None:
@@ -301,8 +320,8 @@ class PeriodicTask:
         return False
 
     def later(self, callback: Callable[..., object]) -> Callable[..., None]:
-        """Wrap `callback` so that, whoever calls it later, its exceptions are handled like those of
-        this task's runs."""
+        """Wrap `callback` so that, whoever calls it later, an exception in it counts as a failure
+        of this periodic task, and schedules a retry of the task."""
 
         def call(*args: object) -> None:
             self.step(callback, *args)

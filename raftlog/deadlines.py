@@ -22,16 +22,21 @@ deadlines."""
 
 
 class Deadlines(Generic[T]):
-    """Calls `on_due(item, passed_us)` at each item's deadline. If a deadline was moved later, the
-    call still comes at the earlier time.
+    """Tracks one deadline for each of many items, and calls `on_due(item, passed_us)` when it has
+    passed. If a deadline was moved later, the call still comes at the earlier time.
+
+    `passed_us` is the time up to which deadlines count as expired. It is normally the current time,
+    but earlier just after the process was stalled, so that pending input is read first. The
+    callback must treat later deadlines as not yet reached, whatever the clock says.
 
     After the call the item has no deadline until the next `set`, which must be later than
-    `passed_us`. The callback must treat deadlines after `passed_us` as not yet reached, even if the
-    clock is past them.
+    `passed_us`.
     """
 
     def __init__(self, reactor: Reactor, on_due: Callable[[T, int], None], late_us: int) -> None:
-        """A timer that fires more than `late_us` late shows that the process was paused."""
+        """If the timer fires more than `late_us` late, the process is taken to have been stalled.
+        Deadlines that passed meanwhile then get another `late_us`, so that pending input is read
+        first."""
         self._reactor = reactor
         self._on_due = on_due
         self._late_us = late_us

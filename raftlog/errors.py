@@ -44,18 +44,20 @@ class Compacted(RaftError):
 
 
 class OfflineCause(IntEnum):
-    """The cause for which a replica is offline decides whether it may return to service. The
-    numbers are stored on disk."""
+    """This is the cause for which a replica was taken out of service. It decides whether the
+    replica may return at a restart. The numbers are stored on disk."""
 
     DAMAGED = 1
     OUT_OF_REACH = 2
     DIVERGED = 3
     RETIRED = 4
-    """The replica's group has continued without it after a forced recovery."""
+    """A forced recovery (`quorate cluster recover`, after a lost majority) has restarted the
+    replica's group without it."""
     HALF_RECOVERED = 5
     CUT_BY_REPLAY = 6
-    """An earlier release truncated the replica's files to their checkpoint during recovery, and
-    could not restore the later entries."""
+    """The replica may have lost entries in crash recovery under an earlier release, which truncated
+    its files to their last checkpoint and then could not replay the later entries from the
+    write-ahead log."""
     REWOUND = 7
     """The cluster was restored from disk snapshots, and the group continued from an earlier state
     than this replica has. The broker replaces such a replica automatically."""
@@ -86,8 +88,9 @@ class CorruptLog(RaftError):
     _cause = OfflineCause.DAMAGED
 
     def __str__(self) -> OfflineReason:
-        """Return the message as an OfflineReason. Its cause is that of the error's argument, if
-        that has one, and otherwise that of the error's class."""
+        """Return the message as an `OfflineReason`, a string that also carries an `OfflineCause`.
+        The cause is taken from the error's argument if that has one, and otherwise from the error's
+        class."""
         return OfflineReason(
             super().__str__(), cause_of(self.args[0] if self.args else "", self._cause)
         )

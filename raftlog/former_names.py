@@ -61,8 +61,8 @@ def ignore_clock(what: str, now_us: object) -> None:
 
 
 def scanned_groups(given: Any, books: Any) -> Any:
-    """Return the argument `scanned_groups` of a Recovered, which callers may still pass under its
-    deprecated name `books`."""
+    """Return the value for the constructor argument `scanned_groups` of `wal.Recovered`: `given`,
+    or else `books`, which is that argument's deprecated name and causes a warning."""
     if books is not None:
         warn("books of Recovered", "scanned_groups", 2)
     return books if given is None else given

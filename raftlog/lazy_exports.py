@@ -11,7 +11,8 @@ from importlib import import_module
 
 
 def from_modules(package: str, modules: str, names: Collection[str]) -> Callable[[str], object]:
-    """Make the package's `__getattr__`, which searches `modules` in order for one of `names`."""
+    """Return a `__getattr__` for `package` that imports the public `names` on first use. It looks
+    for each in `modules`, a space-separated list of submodules, in order."""
 
     def find(name: str) -> object:
         if name in names:

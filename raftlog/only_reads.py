@@ -1,8 +1,10 @@
-"""Marks the functions of protected modules that change no state, so that their exceptions need not
-end the process (see `raftlog.boundary`).
+"""Marks functions as read-only, so that an unexpected exception in them need not end the process.
 
-A compiled function's frame tells only its module and its name. So functions of one module that
-share a name are all marked or none is, which a test checks.
+An exception that passes through a module with critical state, such as the Raft engine, is normally
+fatal, because that state may be half changed (see `raftlog.boundary`).
+
+The traceback of a function that is compiled to C shows only its module and its name. So functions
+of one module that share a name are all marked or none is, which a test checks.
 """
 
 from __future__ import annotations
@@ -16,8 +18,9 @@ _marked: set[tuple[str, str]] = set()
 
 
 def only_reads(function: F) -> F:
-    """Mark `function` as read-only: an exception that passes through it ends the process only if it
-    also passes through unmarked protected code.
+    """Mark `function` as changing no state, so that an unexpected exception in it does not end the
+    process, although its module is one in which exceptions are fatal (see `raftlog.boundary`). The
+    exception is still fatal if it also passes through unmarked code of such a module.
 
     Write the decorator directly above the `def`. It adds no cost to a call.
     """

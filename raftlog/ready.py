@@ -1,6 +1,7 @@
 """Defines `Ready`, the batch of decisions that the Raft core returns and its host carries out.
 
-A host feeds events to a `Node`, takes its `Ready`, and then does the following:
+The host is the code that drives the core and does its I/O, normally `raftlog.engine`. It feeds
+events to a `Node`, takes its `Ready`, and then does the following:
 
 1. It sends `messages`. Whatever they promise is durable already.
 2. It installs `snapshot`, truncates the log at `truncate_from`, appends `entries` and writes
@@ -44,21 +45,21 @@ class SoftState(NamedTuple):
 
 
 class SnapshotWanted(NamedTuple):
-    """A follower needs compacted entries, so the host must read its snapshot from byte `cursor` and
-    pass the chunk to `Node.snapshot_chunk`."""
+    """A follower needs compacted entries, so the engine must read its snapshot from byte `cursor`
+    and pass the chunk to `Node.snapshot_chunk`."""
 
     follower: ReplicaId
     index: int  # type: ignore[assignment]  # takes the name of tuple.index
-    """The snapshot being sent ends at this index. 0 asks the host to start with its newest
+    """The snapshot being sent ends at this index. 0 asks the engine to start with its newest
     snapshot."""
     cursor: int
 
 
 class SnapshotInstall(NamedTuple):
-    """A chunk of the leader's snapshot arrived, for the host to store.
+    """A chunk of the leader's snapshot arrived, for the engine to store.
 
-    When `done`, the host installs the snapshot atomically and durably, replaces the group's
-    log by an empty one that starts after `meta.position`, and calls `node.stored(number)`.
+    When `done`, the engine installs the snapshot atomically and durably, replaces the group's log
+    by an empty one that starts after `meta.position`, and calls `node.stored(number)`.
     """
 
     sender: ReplicaId
@@ -69,7 +70,7 @@ class SnapshotInstall(NamedTuple):
 
 
 class PausedRead(NamedTuple):
-    """A read of the log would have blocked, so the work that needs it is paused until the host
+    """A read of the log would have blocked, so the work that needs it is paused until the engine
     calls `node.resume(follower)`.
 
     Heartbeats, votes and replication to other followers continue.
@@ -87,14 +88,14 @@ class Ready:
     module's docstring gives the order of these steps."""
 
     number: int
-    """The number rises by one with each Ready. The host passes it to `Node.stored`."""
+    """The number rises by one with each Ready. The engine passes it to `Node.stored`."""
     must_store: bool = False
-    """This is true if the Ready has anything to write. The host must then call `Node.stored` once
+    """This is true if the Ready has anything to write. The engine must then call `Node.stored` once
     the write is durable."""
     messages: list[tuple[ReplicaId, Message]] = field(default_factory=list)
     hard_state: HardState | None = None
     truncate_from: int = 0
-    """The host must delete this entry and all later ones before it appends. 0 means no
+    """The engine must delete this entry and all later ones before it appends. 0 means no
     truncation."""
     entries: list[Entry] = field(default_factory=list)
     snapshot: SnapshotInstall | None = None
@@ -109,5 +110,5 @@ class Ready:
     yet."""
     paused: Sequence[PausedRead] = ()
     has_news: bool = True
-    """If this is false, the host can skip `snapshot_wanted`, `reads`, `soft_state`, `configuration`
-    and `paused`: all are empty."""
+    """If this is false, the engine can skip `snapshot_wanted`, `reads`, `soft_state`,
+    `configuration` and `paused`: all are empty."""

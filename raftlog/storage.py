@@ -1,5 +1,5 @@
-"""Defines the interfaces of a Raft group's log. The core only reads, through `LogReader`; hosts
-write to a `GroupLog`.
+"""Defines the interfaces of a Raft group's log. The Raft core only reads, through `LogReader`; the
+engine writes to a `GroupLog`.
 
 Durability is not the GroupLog's job: entries are durable in the shared write-ahead log first. A
 GroupLog writes its own files at once and without fsync. Its `sync_job` makes them durable before
@@ -16,8 +16,8 @@ from raftlog.types import Configuration, Entry, LogPosition, SnapshotMeta
 
 
 class LogReader(Protocol):
-    """Through this interface the Raft core reads the entries that the host has stored from earlier
-    Readies.
+    """Through this interface the Raft core reads the entries that the engine has stored from
+    earlier Readies.
 
     `end_offset` and `read` may raise WouldBlock instead of waiting for the disk: see
     `raftlog.ready.PausedRead`. The other methods answer from memory.
@@ -127,23 +127,29 @@ class FileEnd(NamedTuple):
 
 @runtime_checkable
 class ReferableLog(GroupLog, Protocol):
-    """The write-ahead log may store references to this kind of log's payloads, instead of a second
-    copy.
+    """A GroupLog implements this extension so that the write-ahead log can store pointers to
+    payloads in the log's own files, instead of a second copy.
 
-    Referenced bytes must stay where they are until they are truncated, a checkpoint covers them, or
-    the log would be opened with a durable snapshot that covers them. A checkpoint makes the name of
-    the log's directory durable.
+    Those bytes must stay where they are until their entries are truncated, a checkpoint covers
+    them, or the log would be opened with a durable snapshot that covers them. A checkpoint makes
+    the name of the log's directory durable.
     """
 
     def pin_end(self) -> FileEnd | None:
-        """Pin the file with the newest payloads, and return where they end. Return None if there is
-        no such file, or it cannot stay open."""
+        """Return the file with the log's newest payloads and the position where they end, and keep
+        that file open until the caller releases it. Return None if there is no such file, or it
+        cannot stay open."""
 
 
 @runtime_checkable
 class DirectLog(ReferableLog, Protocol):
-    """This kind of ReferableLog can postpone writing payloads until their file is synced."""
+    """A GroupLog implements this further extension of `ReferableLog` if it can hold appended
+    payloads in memory, and write them only when their file is synced."""
 
     def append_direct(self, entries: Sequence[Entry]) -> None:
-        """Append entries whose payloads may be written only by the next sync. The caller must sync
-        the file of `pin_end` soon, and does not expect to read the entries."""
+        """Append entries like `append`, except that the log may put off writing their payloads
+        until their file is synced.
+
+        The caller must soon sync that file, which `pin_end` returns. Use this for entries that are
+        unlikely to be read soon, as on a follower.
+        """

@@ -112,13 +112,14 @@ class _Driver:
         done: Callable[[Any], None],
         goes_on: Callable[[], bool] = lambda: True,
     ) -> None:
-        """`done` gets the result or the exception, or None if the coroutine was stopped."""
+        """`work` is the coroutine to run, and is stopped as soon as `goes_on()` is false. `done` is
+        called with its result or its exception, or with None if it was stopped."""
         self._work = work
         self._done = done
         self._goes_on = goes_on
         self._answers = 0
-        """This counts the awaited calls that have completed, and so is also the number of the
-        pending one."""
+        """This counts the coroutine's `await`s that have completed. It is thus also the number of
+        the pending one, by which late or repeated results are recognized."""
         self._answer: object = None
         self._is_running = self._has_ended = False
 
@@ -149,8 +150,8 @@ class _Driver:
         del outcome
 
     def stop(self) -> None:
-        """Close the coroutine now, without waiting for its pending call. `goes_on` must already be
-        false."""
+        """Close the coroutine now, without waiting for what it awaits. The constructor's `goes_on`
+        callback must already return False."""
         self.resume(self._answers, None)
 
     def _advance(self) -> bool:
@@ -191,10 +192,10 @@ def run(work: Coroutine[Any, Any, T], done: Callable[[T | E], None], expected: t
 
 
 class Task:
-    """Runs a coroutine in the background, starting at the end of this pass of the loop.
+    """Runs a coroutine in the background, starting at the end of this iteration of the event loop.
 
-    As with a `PeriodicTask`, an unexpected exception goes to the boundary, and the work starts over
-    after a pause.
+    An unexpected exception is logged, and the coroutine starts over after a pause, unless
+    `raftlog.boundary` finds the exception fatal for the process.
     """
 
     def __init__(

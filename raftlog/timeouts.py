@@ -1,10 +1,10 @@
 """Provides cheap timeouts for requests, which almost never expire.
 
-Every acks=all produce has a timeout of many seconds and is done within milliseconds. One reactor
-timer for each would leave hundreds of thousands of cancelled timers in the reactor's heap. Here,
-timeouts are kept by time slice, and a cancelled one is removed at once. Only the first slice has a
-timer, which skips slices that have become empty: each would wake the process for nothing. For
-deadlines that move, see `raftlog.deadlines`.
+Every acks=all produce has a timeout of many seconds and is done within milliseconds. One event loop
+timer for each would leave hundreds of thousands of cancelled timers in the loop's heap. Here,
+timeouts are grouped by deadline into buckets of `SLICE_US`, and a cancelled one is removed at once.
+Only the earliest bucket has a timer, which skips buckets that have become empty: each would wake
+the process for nothing. For deadlines that move, see `raftlog.deadlines`.
 """
 
 from __future__ import annotations
@@ -49,7 +49,8 @@ class Timeouts:
         self._reactor = reactor
         self._slices: dict[int, dict[Timeout, None]] = {}
         self._numbers: list[int] = []
-        """This heap orders the keys of `_slices`, so that the earliest slice comes first."""
+        """This heap holds the keys of `_slices`, the buckets of timeouts with nearly the same
+        deadline, so that the earliest bucket comes first."""
         self._timer: Timer | None = None
         self._timer_number = 0
 
@@ -76,8 +77,8 @@ class Timeouts:
         self._timer = self._reactor.call_at(first * SLICE_US, self._expire)
 
     def _expire(self) -> None:
-        """Run the first slice. The next timer is set before, as a callback may raise or add
-        timeouts."""
+        """Run the callbacks in the earliest bucket of timeouts, whose deadline has come. The timer
+        for the next bucket is set first, because a callback may raise or add timeouts."""
         self._timer, numbers = None, self._numbers
         members = self._slices.pop(heappop(numbers))
         while numbers and not self._slices[numbers[0]]:

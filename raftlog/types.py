@@ -13,12 +13,13 @@ from typing import NamedTuple
 MAX_TERM = 2**31 - 1
 """Terms are handed to Kafka clients as leader epochs, which are int32: a larger term is refused."""
 TERM_JUMP = 1 << 22
-"""A forced recovery or a restore skips this many terms.
+"""A group's term jumps by this much in a forced recovery (after a lost majority), or when the
+cluster is restored from disk snapshots.
 
-The abandoned part of the log's history may have had further elections. Its entries and the new ones
-must not share index and term, and a leader epoch that its clients saw must not be reused. An
-election takes an election timeout and a working majority, so four million of them would take weeks.
-2**31 terms leave room for 510 recoveries.
+The replicas or the later state that were given up may have had further elections. Their entries and
+the new ones must not share index and term, and a leader epoch that their clients saw must not be
+reused. An election takes an election timeout and a working majority, so four million of them would
+take weeks. 2**31 terms leave room for 510 recoveries.
 """
 
 METADATA_GROUP = 0
@@ -28,12 +29,13 @@ Buffer = bytes | bytearray | memoryview
 
 
 def is_later_history(term: int, than: int) -> bool:
-    """Return whether a forced recovery or a restore has rewound the log between the term `than` and
-    the later `term`. Leader epochs work too.
+    """Return whether a forced recovery or a restore from disk snapshots has happened between the
+    term `than` and the later `term`, so that committed entries may have been lost. Both make the
+    term jump by TERM_JUMP. Leader epochs work too.
 
-    Half of TERM_JUMP is enough, because the lost replicas may have held elections of which the
-    survivor has never heard. Two million ordinary elections do no harm either: they truncate
-    nothing that was committed.
+    A gap of half of TERM_JUMP is enough, because the lost replicas may have held elections of which
+    the survivor has never heard. Mistaking two million ordinary elections for a jump does no harm:
+    they truncate nothing that was committed.
     """
     return term - than >= TERM_JUMP // 2
 
@@ -83,8 +85,8 @@ class EntryKind(IntEnum):
     CONFIG = 2
     """The entry holds the group's new membership, which is active as soon as it is appended."""
     CONTROL = 3
-    """The entry holds a command of the application that takes no offsets, such as the trim of a
-    partition."""
+    """The entry holds a command of the application that takes no offsets, such as one that advances
+    a partition's log start offset."""
 
 
 class Entry(NamedTuple):

@@ -1,6 +1,7 @@
 """Implements Raft for one replica of one group, as a deterministic state machine without I/O.
 
-A `Node` is one replica. Its host feeds it events (a message, a deadline that passed, a finished
+A `Node` is one replica. Its *host* is the code that drives it and does its I/O, normally
+`raftlog.engine`. The host feeds it events (a message, a deadline that passed, a finished
 write, a proposal), then takes a `Ready`: messages to send, entries and hard state to make durable,
 and the commit index. The time is an argument of the events, and the random generator is an argument
 of the constructor, so the same events in the same order give the same decisions.

@@ -101,10 +101,10 @@ def _check_caught_up(
 def caught_up(replica: RaftReplica, progress: Progress) -> bool:
     """Return whether a follower is close enough to the leader's log to become a voter.
 
-    The follower must be responsive, and lack at most one window of flow control. All committed
-    entries that it lacks must already be in flight, which also bounds their bytes. It must have an
-    entry of the current term too: a snapshot may be older than that, and a replica with no later
-    entry refuses every vote (`RaftReplica.is_joining`).
+    The follower must be responsive, and lack no more entries than the leader may have in flight to
+    it at once. All committed entries that it lacks must already be in flight, which also bounds
+    their bytes. It must have an entry of the current term too: a snapshot may be older than that,
+    and a newly added replica with no later entry refuses every vote (`RaftReplica.is_joining`).
     """
     leader, lag = replica.state, replica.log.commit - progress.match
     return (

@@ -21,14 +21,18 @@ from raftlog.types import LogPosition, is_later_history
 
 
 def refuses_append(replica: RaftReplica, request: AppendRequest) -> bool:
-    """Check an append that starts within the committed entries, and return whether to ignore it.
+    """Compare an append that starts within this replica's committed entries with those entries, and
+    return whether the append must be ignored.
 
-    The leader's entries                          Result
-    -------------------------------------------   ---------------------
-    agree with the committed ones                 False
-    differ, and the leader has committed them     raises Diverged
-    differ, not committed yet, after a restore    True
-    differ, not committed yet, with no restore    raises PeerFault
+    They can differ after the cluster was restored from disk snapshots, and a leader was elected
+    without this replica's latest entries.
+
+        The leader's entries                          Result
+        -------------------------------------------   ---------------------
+        agree with the committed ones                 False
+        differ, and the leader has committed them     raises Diverged
+        differ, not committed yet, after a restore    True
+        differ, not committed yet, with no restore    raises PeerFault
     """
     # One comparison is enough, at the last index that both the append and the committed log reach.
     # By Raft's log matching property, equal terms there imply equal entries before.

@@ -32,12 +32,13 @@ def campaign(replica: RaftReplica) -> None:
 
 
 def leader_lost(replica: RaftReplica, state: Follower, *, first: bool) -> None:
-    """Act as if the leader had been silent for an election timeout, and grant votes to others from
-    now on.
+    """Make a follower act as if the leader had been silent for an election timeout, and grant votes
+    to others from now on.
 
     With `first`, this replica campaigns at its next tick; otherwise it waits for an election
     timeout. If the leader is alive after all, it is heard again soon, or the other voters refuse to
-    replace it. A pledge not to vote during the leader's read lease is still kept.
+    replace it. With lease reads, the replica still does not vote before the leader's lease may have
+    expired.
     """
     timing, wait = replica.timing, replica.draw_timeout()
     state.covered = False

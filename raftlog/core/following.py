@@ -103,7 +103,7 @@ def on_append(
 
 
 def resume(replica: RaftReplica, state: Follower) -> None:
-    """Retry the commit or the append that this follower postponed, now that the host's read from
+    """Retry the commit or the append that this follower postponed, now that the engine's read from
     the disk has finished."""
     request, state.paused_append, state.paused = state.paused_append, None, False
     commit = min(state.paused_commit, replica.log.last_index)

@@ -1,12 +1,12 @@
 """Runs the leader's timers: heartbeats, check-quorum and hibernation.
 
-An idle group should cost nothing, so the host sends one heartbeat per peer process for all groups.
-These words describe a follower:
+An idle group should cost nothing, so the engine that runs all groups of a node sends each peer
+process one heartbeat for all of them. These words describe a follower:
 
-    covered     the host's heartbeat to the follower's process includes this group
+    covered     the engine's heartbeat to the follower's process includes this group
     delegated   it is covered, and that heartbeat also carries the group's commit index
     silent      it is not covered, and has not been heard for an election timeout
-    absent      the host has reported that it has no connection to the follower
+    absent      the engine has reported that it has no connection to the follower
 
 A covered follower that has all entries and knows the commit index needs no messages from the group
 itself. If that is true of all followers, the leader *hibernates*: it has no deadline. With
@@ -45,7 +45,8 @@ def quiet(replica: RaftReplica, leader: RaftLeader) -> bool:
 
 
 def _may_rest_without(replica: RaftReplica, leader: RaftLeader, absent: Progress) -> bool:
-    """Return whether the leader may hibernate although one follower is disconnected.
+    """Return whether an idle leader may stop its timer (hibernate) although the follower `absent`
+    is disconnected.
 
     A leader without a connected majority needs its timer, in order to step down.
     """
@@ -55,8 +56,8 @@ def _may_rest_without(replica: RaftReplica, leader: RaftLeader, absent: Progress
 
 
 def silent(replica: RaftReplica, progress: Progress) -> bool:
-    """Return whether the follower has not been heard for an election timeout. A follower that the
-    host's heartbeat covers is never silent."""
+    """Return whether the follower has not been heard for an election timeout. This is never true
+    while the one heartbeat between the two nodes stands in for this group's own."""
     heard = progress.heard_us
     return (
         heard >= 0
@@ -68,8 +69,9 @@ def silent(replica: RaftReplica, progress: Progress) -> bool:
 def knows_leader(replica: RaftReplica, progress: Progress) -> bool:
     """Return whether the follower can be assumed to know who leads.
 
-    That holds once a heartbeat has been sent to it. If the host's heartbeat has covered it before
-    and stopped, the follower may have restarted, so it must have replied since.
+    That holds once a Raft heartbeat has been sent to it. If the group had been relying on the
+    shared heartbeat between the two nodes and that has stopped, the follower may have restarted, so
+    it must have replied since.
     """
     if progress.was_covered:
         return progress.known_commit >= 0
@@ -78,8 +80,8 @@ def knows_leader(replica: RaftReplica, progress: Progress) -> bool:
 
 
 def wake(replica: RaftReplica, leader: RaftLeader) -> None:
-    """Discard a hibernating leader's outdated heartbeat deadline, so that the next tick sets a new
-    one. Call this before any event that may end hibernation."""
+    """Discard the outdated heartbeat deadline of an idle leader that has stopped its timer, so that
+    the next tick sets a new one. Call this before any event that may give the leader work again."""
     if leader.heartbeat_us is not None and _resting(replica, leader):
         leader.silent_us = None if quiet(replica, leader) else leader.heartbeat_us
         leader.heartbeat_us = None
@@ -156,8 +158,8 @@ def _needs_heartbeat(replica: RaftReplica, leader: RaftLeader, progress: Progres
 
 
 def _is_flowing(replica: RaftReplica, progress: Progress) -> bool:
-    """Return whether appends are flowing to the follower and the host carries its commit index, so
-    that a heartbeat would add nothing."""
+    """Return whether a Raft heartbeat to the follower would add nothing: replication to it is
+    making progress, and it gets the commit index with the heartbeat that the two nodes share."""
     return (
         progress.delegated
         and progress.state is ProgressState.REPLICATE
@@ -166,8 +168,9 @@ def _is_flowing(replica: RaftReplica, progress: Progress) -> bool:
 
 
 def delegate(replica: RaftReplica, progress: Progress) -> int:
-    """Leave it to the host to send commit indexes to this follower. Return the index to send now,
-    or 0 if the follower already knows it."""
+    """Record that this follower gets its commit indexes with the heartbeat that the two nodes
+    share, so that the leader need not send them. Return the index to send now, or 0 if the follower
+    already knows it."""
     progress.delegated = True
     commit = min(progress.match, replica.log.commit)
     return commit if commit > progress.known_commit else 0
@@ -187,8 +190,9 @@ def _check_quorum(replica: RaftReplica, leader: RaftLeader) -> None:
 def _heard_by_majority(
     replica: RaftReplica, leader: RaftLeader, voters: tuple[Progress, ...]
 ) -> int:
-    """Return the latest time since which a majority of `voters` has been heard. The leader itself,
-    and followers that the host's heartbeat covers, count as heard now."""
+    """Return the latest time since which the leader has heard from a majority of `voters`. The
+    leader itself counts as heard now, and so do followers whose liveness is tracked by the shared
+    heartbeat between the nodes."""
     now = replica.now_us
     for progress in voters:
         if progress.covered or progress is leader.own or progress.heard_us < 0:

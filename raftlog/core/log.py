@@ -1,11 +1,11 @@
-"""Gives the core its view of the log: a short tail in memory, on top of the host's stored entries.
+"""Gives the Raft core its log: a short tail in memory, on top of the entries in the group's files.
 
 The positions are ordered: start <= commit <= last, and start <= stable <= handed <= last.
 
     start    the snapshot's position; entries up to it may be deleted
     commit   known to be committed; entries up to it are never truncated
     stable   durable here; entries up to it are dropped from memory and read back if needed
-    handed   given to the host in a Ready, so `LogReader` holds them
+    handed   given to the engine in a Ready, so `LogReader` holds them
     last     the end; entries after `handed` exist in memory only
 
 `commit` may pass `stable`: a quorum of others can commit an entry before this disk has it.
@@ -200,7 +200,7 @@ class RaftLog:
         self.commit = index
 
     def take(self) -> list[Entry]:
-        """Return the entries that no Ready has carried yet. The host must make them readable
+        """Return the entries that no Ready has carried yet. The engine must make them readable
         through `LogReader`."""
         fresh = self._tail[self.handed - self._tail_base :]
         self.handed = self.last_index
@@ -219,7 +219,7 @@ class RaftLog:
         self._tail_base = index
 
     def compact(self, position: LogPosition) -> None:
-        """Move the log's start to a snapshot at the committed `position`. The host may delete the
+        """Move the log's start to a snapshot at the committed `position`. The engine may delete the
         entries up to there."""
         if position.index > self.commit:
             raise AssertionError(f"snapshot {position.index} above commit {self.commit}")

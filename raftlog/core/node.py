@@ -1,6 +1,6 @@
 """Provides `Node`, the public interface to the Raft algorithm for one replica of one group.
 
-`raftlog.ready` describes the loop with which a host drives it.
+`raftlog.ready` describes the loop with which its caller, normally the engine, drives it.
 """
 
 from __future__ import annotations
@@ -67,7 +67,7 @@ class NodeStatistics(NamedTuple):
     held_messages: int
     """This many messages are held back until the current term and vote are durable."""
     unstored_writes: int
-    """This many Readies have a write that the host has not yet reported as durable."""
+    """This many Readies have a write that the engine has not yet reported as durable."""
 
 
 class Node:
@@ -110,9 +110,12 @@ class Node:
         self._replica.joined_after = after_term
 
     def catch_up_before_voting(self) -> None:
-        """Stop trusting this replica's log, because a clone has voted and acknowledged in its name.
+        """Make this replica stop voting until it has caught up with a new leader. Call this when a
+        clone (a process on a copy of this node's disk) has voted and acknowledged entries under the
+        same replica id.
 
-        No leader may rely on what it knows about this log either. So the replica:
+        This log may then lack entries that were acknowledged in its name, and no leader may rely on
+        what it knows about it. So the replica:
 
         1. moves to the next term, and stops voting;
         2. deposes the first leader that it hears, which may have counted the clone's acks;
@@ -280,7 +283,7 @@ class Node:
             following.resume(replica, state)
 
     def repeat_commit(self) -> None:
-        """Make the next Ready report the commit index again, because the host could not apply it
+        """Make the next Ready report the commit index again, because the engine could not apply it
         the last time."""
         self._reported_commit = -1
 
@@ -354,8 +357,8 @@ class Node:
     def snapshot_chunk(
         self, follower: ReplicaId, meta: SnapshotMeta, cursor: int, data: bytes, done: bool
     ) -> None:
-        """Send `follower` the snapshot chunk that the host has read for a `SnapshotWanted`. A chunk
-        that is no longer needed is ignored."""
+        """Send `follower` the snapshot chunk that the engine has read for a `SnapshotWanted`. A
+        chunk that is no longer needed is ignored."""
         leader = self._replica.state
         progress = leader.peers.get(follower) if type(leader) is RaftLeader else None
         if progress is not None:
@@ -363,7 +366,7 @@ class Node:
             snapshots.send(self._replica, progress, chunk)
 
     def snapshot_taken(self, meta: SnapshotMeta) -> None:
-        """Report that the host has a snapshot up to `meta.position`, which must be committed. The
+        """Report that the engine has a snapshot up to `meta.position`, which must be committed. The
         core reads no entries up to there any more."""
         replica = self._replica
         if meta.position.index > replica.log.start.index:
@@ -373,8 +376,8 @@ class Node:
     # -- coalesced heartbeats
 
     def cover(self, replica: ReplicaId, covered: bool) -> None:
-        """Tell a leader whether the host's heartbeat to the process of `replica` stands in for this
-        group's own heartbeats."""
+        """Tell a leader whether the one heartbeat that its node sends the node of `replica`, for
+        all groups, now replaces this group's own Raft heartbeats to that follower."""
         leader = self._replica.state
         progress = leader.peers.get(replica) if type(leader) is RaftLeader else None
         if type(leader) is not RaftLeader or progress is None or progress.covered == covered:
@@ -391,10 +394,10 @@ class Node:
             )  # it counted as heard until now
 
     def set_absent(self, replica: ReplicaId, absent: bool) -> bool:
-        """Tell a leader whether the host lacks a connection to `replica`, and return whether that
+        """Tell a leader whether the engine lacks a connection to `replica`, and return whether that
         is a change.
 
-        A host that reports a lost connection must also report its return, because an absent
+        An engine that reports a lost connection must also report its return, because an absent
         follower gets no heartbeats.
         """
         leader = self._replica.state
@@ -406,8 +409,9 @@ class Node:
         return True
 
     def coverable(self, replica: ReplicaId) -> bool:
-        """Return whether this replica leads, and `replica` has its whole log and knows the commit
-        index. The host's shared heartbeat may then replace the group's own."""
+        """Return whether this replica leads, and the follower `replica` has its whole log and knows
+        the commit index. The one heartbeat that the two nodes share for all groups may then replace
+        this group's own."""
         leader = self._replica.state
         if type(leader) is not RaftLeader:
             return False
@@ -416,20 +420,23 @@ class Node:
         return progress is not None and progress.settled(log.last_index, log.commit)
 
     def is_known_to(self, replica: ReplicaId) -> bool:
-        """Return whether this replica leads, and `replica` will know that once the messages sent so
-        far have arrived in order.
+        """Return whether this replica leads, and the follower `replica` will know that once the
+        messages sent so far have arrived in order.
 
-        The host may then cover it with the shared heartbeat before it is `coverable`. A follower
-        whose cover has ended has to reply first.
+        The heartbeat that the two nodes share for all groups may then replace this group's own,
+        even if the follower has not caught up. If the group has already dropped out of that
+        heartbeat once, the follower has to reply first.
         """
         progress = self.progress.get(replica)
         return progress is not None and heartbeats.knows_leader(self._replica, progress)
 
     def delegate_commit(self, replica: ReplicaId) -> int:
-        """Let the host send this leader's commit indexes to `replica`, for as long as the shared
-        heartbeat covers it. Return the index to send now, or 0 for none.
+        """Take over from this leader the sending of commit indexes to `replica`, so that they can
+        travel with the heartbeat that the two nodes share for all groups. Return the index to send
+        now, or 0 for none.
 
-        The host must call again after each commit, and while `is_behind` is true.
+        This lasts for as long as that heartbeat replaces the group's own. Call again after each
+        commit, and while `is_behind` is true.
         """
         leader = self._replica.state
         progress = leader.peers.get(replica) if type(leader) is RaftLeader else None
@@ -445,8 +452,8 @@ class Node:
         return progress is not None and progress.match < self._replica.log.commit
 
     def commit_arrived(self, replica: ReplicaId, commit: int) -> None:
-        """Tell a leader that `replica` has received the commit index that `delegate_commit`
-        returned."""
+        """Tell a leader that the follower `replica` has received the commit index `commit`, which
+        was sent with the heartbeat that the two nodes share (see `delegate_commit`)."""
         leader = self._replica.state
         progress = leader.peers.get(replica) if type(leader) is RaftLeader else None
         if progress is not None and progress.delegated and commit > progress.known_commit:
@@ -458,11 +465,12 @@ class Node:
         return replica.term == term and replica.role is Role.FOLLOWER and replica.leader == leader
 
     def learn_commit(self, commit: int) -> None:
-        """Give a follower the commit index that `delegate_commit` returned on the leader of this
-        term.
+        """Advance a follower's commit index to `commit`, which has arrived with the heartbeat that
+        two nodes share instead of in a Raft message. It must come from `delegate_commit` on the
+        leader of this term.
 
         The call may have no effect while the log is being replaced or read from the disk, so check
-        `commit` afterwards.
+        the property `commit` afterwards.
         """
         if type(self._replica.state) is Follower:
             following.on_commit(self._replica, commit)
@@ -479,10 +487,11 @@ class Node:
             state.covered = covered
 
     def leader_lost(self, now_us: int, *, first: bool) -> None:
-        """Tell a follower that the host has lost contact with the leader's process.
+        """Tell a follower that its node has lost contact with the leader's node.
 
-        From now on this replica grants votes to others. It campaigns at the next tick if it is the
-        `first` in line, and otherwise after an election timeout.
+        From now on this replica grants votes to others. With `first`, which marks the voter chosen
+        to campaign before the others, it campaigns at the next tick, and otherwise after an
+        election timeout.
         """
         replica = self._replica
         replica.now_us = max(replica.now_us, now_us)
@@ -490,8 +499,9 @@ class Node:
             election.leader_lost(replica, replica.state, first=first)
 
     def heard(self, replica: ReplicaId, now_us: int) -> None:
-        """Tell a leader that the process of `replica` has acknowledged the host's shared heartbeat,
-        which counts for check-quorum."""
+        """Tell a leader that the node of `replica` has answered, at `now_us`, the heartbeat that
+        the two nodes share for all groups. That counts as contact with the follower for
+        check-quorum."""
         leader = self._replica.state
         if type(leader) is RaftLeader:
             progress = leader.peers.get(replica)
@@ -501,7 +511,7 @@ class Node:
     # -- decisions
 
     def has_ready(self) -> bool:
-        """Return whether a call of `ready` would have anything for the host to do."""
+        """Return whether a call of `ready` would have anything for the engine to do."""
         replica = self._replica
         log = replica.log
         if (
@@ -525,8 +535,8 @@ class Node:
         return False
 
     def ready(self) -> Ready:
-        """Take the decisions made since the last call. `raftlog.ready` describes how the host
-        carries them out."""
+        """Return the next batch of work for the caller: the messages to send, and what to store and
+        apply, since the last call. `raftlog.ready` describes how to carry it out."""
         replica = self._replica
         state = replica.state
         # Appends and acks are built only now, so that all events since the last Ready share them.
@@ -556,8 +566,8 @@ class Node:
         return ready
 
     def _note_news(self, ready: Ready) -> None:
-        """Move the rare items into `ready`: reads, requests for snapshot chunks, and changes of
-        role or configuration."""
+        """Move the infrequent outputs into `ready`: the results of linearizable reads, requests for
+        snapshot chunks or other disk reads, and changes of role or configuration."""
         replica = self._replica
         ready.snapshot_wanted, replica.wanted = replica.wanted, []
         ready.reads, replica.reads = replica.reads, []
@@ -593,7 +603,7 @@ class Node:
 
     @property
     def deadline(self) -> int | None:
-        """Return the time at which the host must call `tick` next, or None if no tick is needed
+        """Return the time at which the engine must call `tick` next, or None if no tick is needed
         before another event."""
         replica = self._replica
         state = replica.state
@@ -613,8 +623,8 @@ class Node:
 
     @property
     def is_waking(self) -> bool:
-        """Return whether this is a leader without a heartbeat deadline, because it has just left
-        hibernation. The host should call `tick` at once."""
+        """Return whether this is a leader that has been idle without a timer, and needs a new
+        heartbeat deadline. The caller should then call `tick` at once."""
         state = self._replica.state
         return type(state) is RaftLeader and state.heartbeat_us is None
 
@@ -649,7 +659,8 @@ class Node:
 
     @property
     def is_catching_up(self) -> bool:
-        """Return whether this replica still refuses to vote because of `catch_up_before_voting`."""
+        """Return whether this replica still refuses to vote, because a copy of it has run under the
+        same id and it has no entry from a newer leader yet (see `catch_up_before_voting`)."""
         return self._replica.is_suspect and self._replica.is_joining
 
     @property
@@ -773,7 +784,7 @@ class Node:
         """Return the index up to which all reachable followers have this leader's log, or 0 if this
         replica does not lead.
 
-        If the host compacts its log no further, followers that are a little behind need no
+        If the engine compacts its log no further, followers that are a little behind need no
         snapshot. Unreachable followers do not hold compaction back.
         """
         replica = self._replica

@@ -97,7 +97,7 @@ class Progress:
         """The unanswered probe ends at this index. It is 0 if no probe is in flight, or if the
         probe is no larger than `SMALL_PROBE_BYTES`."""
         self.paused = False
-        """Replication to the follower is paused while the host reads the entries at `next` from
+        """Replication to the follower is paused while the engine reads the entries at `next` from
         disk."""
         self.inflight: list[tuple[int, int]] = []
         """Each pipelined append that awaits its ack is listed as (last index, payload bytes),
@@ -113,37 +113,38 @@ class Progress:
         """The follower has every entry that was committed at this time, like Kafka's
         `lastCaughtUpTimeMs`. -1 means that no such time is known."""
         self.target = 0
-        """The leader's commit index had this value at `target_us`. An ack that reaches it moves
-        `caught_up_us` to that time, so a follower that is always a little behind still counts as
-        keeping up."""
+        """The follower has to acknowledge this index to count as caught up at the time `target_us`,
+        when it was the leader's commit index. So a follower that is always a little behind a busy
+        leader still counts as keeping up."""
         self.target_us = -1
         self.beat_us = 0
         """The leader last sent the follower a heartbeat at this time; 0 makes the next one due."""
         self.beats = 0
         self.covered = False
-        """The follower is covered while the host's one heartbeat per peer process stands in for
-        this group's heartbeats."""
+        """This is true while the one heartbeat that the leader's node sends the follower's node,
+        for all groups, replaces this group's own heartbeats."""
         self.was_covered = False
         self.absent = False
-        """The follower is absent while the host reports that it has no connection to it."""
+        """This is true while the leader's node has no connection to the follower's node."""
         self.delegated = False
-        """This is true while the host's heartbeat to the peer process also carries this group's
-        commit index, so that the leader need not send it."""
+        """This is true while the heartbeat that the two nodes share for all groups also carries
+        this group's commit index, so that the leader need not send it."""
         self.told_commit = 0
         """This is the largest commit index that was sent to the follower. The message may have been
         lost."""
         self.known_commit = 0
-        """This is the largest commit index that the follower is known to have. -1 means that the
-        follower has reported none since the host's heartbeat stopped covering it."""
+        """This is the largest commit index that the follower is known to have. It is -1 from when
+        the group goes back from the nodes' shared heartbeat to its own, until the follower reports
+        one: it may have restarted."""
         self.read_round = 0
         """The follower has confirmed this leadership in all ReadIndex rounds up to this number."""
         self.snapshot_index = 0
-        """In SNAPSHOT, the snapshot being sent ends at this index; 0 until the host has chosen
+        """In SNAPSHOT, the snapshot being sent ends at this index; 0 until the engine has chosen
         one."""
         self.snapshot_cursor = 0
         """In SNAPSHOT, the follower expects the chunk that starts at this byte position."""
         self.asked_us = 0
-        """A snapshot chunk was last requested from the host, or sent, at this time."""
+        """A snapshot chunk was last requested from the engine, or sent, at this time."""
 
     def may_send(self, timing: Timing) -> bool:
         """Return whether flow control allows another append with entries to this follower."""
@@ -198,7 +199,8 @@ class Progress:
         self._enter(ProgressState.PROBE, max(next_index, self.match + 1))
 
     def snapshot(self) -> None:
-        """Enter SNAPSHOT. The host chooses the snapshot later, when it supplies the first chunk."""
+        """Switch this follower to receiving a snapshot instead of appends. Which snapshot is
+        decided later, when the engine supplies the first chunk."""
         self._enter(ProgressState.SNAPSHOT, self.next)
         self.snapshot_index = 0
         self.snapshot_cursor = 0
@@ -214,7 +216,7 @@ class Progress:
 
     def rests(self, last_index: int, commit: int) -> bool:
         """Return whether the follower needs no messages from this group: it is up to date, and the
-        host's heartbeat to its process stands in for the group's own."""
+        heartbeat that the two nodes share for all groups replaces the group's own."""
         return self.covered and self.settled(last_index, -1 if self.delegated else commit)
 
     def _enter(self, state: ProgressState, next_index: int) -> None:

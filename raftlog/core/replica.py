@@ -43,12 +43,14 @@ further term, at most this many times."""
 
 @dataclass(slots=True)
 class Write:
-    """This records the write of a Ready that the host has taken and not yet reported as durable."""
+    """This records the write of a Ready that the engine has taken and not yet reported as
+    durable."""
 
     number: int
     last_index: int
-    """The log is durable up to this index once the write is. A later truncation lowers it, so that
-    the write cannot confirm other entries at the same indexes."""
+    """When this write has been synced, the log is durable up to this index. A truncation in the
+    meantime lowers it, so that the sync does not count for other entries that take the same
+    indexes."""
     snapshot: SnapshotInstall | None
 
 
@@ -140,7 +142,9 @@ class RaftReplica:
         """The replica does not vote until its log has an entry of a later term than this. It is -1
         for an initial voter."""
         self.deposes_leader = self.is_suspect = False
-        """Both flags are set after a clone has acted in this replica's name: see
+        """These flags are set when a copy of this replica has voted and acknowledged entries
+        under the same id. `deposes_leader` makes it force the next leader that it hears to step
+        down, and `is_suspect` marks that it must catch up before it votes. See
         `Node.catch_up_before_voting`."""
         self.outbound: ReplicationThrottle | None = None
         self.inbound: ReplicationThrottle | None = None
@@ -150,11 +154,12 @@ class RaftReplica:
 
     @property
     def is_joining(self) -> bool:
-        """Return whether this replica must not vote yet, because its log has no entry of a term
-        after `joined_after`.
+        """Return whether this replica must not vote yet, because it was added to an existing group
+        and has no entry of a term after `joined_after`.
 
-        Its node may have had an earlier replica of the group, which is deleted. That replica would
-        refuse candidates that this one cannot judge, because the log with the reasons is gone.
+        Its node may have had an earlier replica of the group, which was deleted. With its empty
+        log, this one could otherwise vote for a candidate that lacks entries which the earlier one
+        had acknowledged.
         """
         return self.log.last_term <= self.joined_after
 
@@ -162,8 +167,8 @@ class RaftReplica:
     def is_learner(self) -> bool:
         """Return whether this replica has no vote, according to its own log.
 
-        A new learner receives the entry that adds it last, so any replica that is not a voter
-        counts.
+        That includes a replica that its log does not list as a member at all, because a new learner
+        has to catch up before it receives the entry that adds it.
         """
         return self.is_joining or self.me not in voters_of(self.membership.active)
 
@@ -296,7 +301,8 @@ class RaftReplica:
     # -- commit
 
     def advance_commit(self, index: int) -> None:
-        """Raise the commit index to `index`, and check whether that confirms the current leader."""
+        """Raise the commit index to `index`, and set `confirmed` if an entry of the current
+        leader's term is now committed."""
         self.log.commit_to(index)
         if not self.confirmed:
             self.check_confirmed()
@@ -311,8 +317,9 @@ class RaftReplica:
             self.pause(state, error)
 
     def pause(self, state: Follower, error: WouldBlock) -> None:
-        """Ask the host to resume this follower after the read that `error` stands for, unless a
-        read is already pending."""
+        """Suspend this follower until the disk read that raised `error` has finished: the next
+        Ready asks the engine to call `Node.resume` then. Do nothing if the follower already waits
+        for a read."""
         if not state.paused:
             state.paused = True
             self.paused += (PausedRead(None, error),)
@@ -332,8 +339,8 @@ class RaftReplica:
     # -- log
 
     def truncate(self, first: int) -> None:
-        """Delete entry `first` and all later ones, together with their configurations and their
-        share of the writes in flight."""
+        """Delete entry `first` and all later ones, and undo any membership changes among them.
+        Syncs that are in flight no longer count for the deleted indexes."""
         # The log comes first: it may raise WouldBlock, and then nothing must have changed.
         self.log.truncate(first)
         self.membership.truncate(first)

@@ -11,7 +11,7 @@ See the Raft paper, 5.3 and 5.4.2.
   interval gets an empty append at the end of the entries sent to it. If it lacks entries, it
   rejects that append and reports where its log ends. Large appends are only sent again after a
   rejection: they may just be slow, and copies would make them slower.
-- A follower whose entries are not in memory is paused until the host has read them. Nothing is kept
+- A follower whose entries are not in memory is paused until they have been read. Nothing is kept
   of the attempt, because the log may be compacted or the follower's position may change meanwhile.
 """
 
@@ -151,7 +151,7 @@ def _feed(
 
 
 def resume(replica: RaftReplica, leader: RaftLeader, progress: Progress) -> None:
-    """Continue to replicate to a follower, now that the host has read its entries or its snapshot
+    """Continue to replicate to a follower, now that the engine has read its entries or its snapshot
     chunk from the disk."""
     progress.paused = False
     if progress.state is ProgressState.SNAPSHOT:

@@ -126,14 +126,14 @@ class Follower:
     ack_due: bool = False
     incoming: Incoming | None = None
     paused: bool = False
-    """This is true while the host reads from its disk on behalf of `paused_commit` or
-    `paused_append`."""
+    """This is true while the follower waits for a disk read, which it needs to advance its commit
+    index (`paused_commit`) or to truncate its log (`paused_append`)."""
     paused_commit: int = 0
-    """This index is committed, but the follower has to read its offset from the disk before it can
-    advance to it."""
+    """The follower will advance its commit index to this value, once the entry's end offset (the
+    new high watermark) has been read from the disk."""
     paused_append: AppendRequest | None = None
-    """This append from the leader truncates the log, and is retried once the host has read what the
-    truncation needs."""
+    """This append from the leader truncates the log, and is retried once the engine has read what
+    the truncation needs."""
 
 
 @dataclass(slots=True)
@@ -158,7 +158,8 @@ class ReadRounds:
     """This holds the linearizable reads that wait for a quorum to confirm the leadership."""
 
     contexts: list[int] = field(default_factory=list)
-    """These reads wait for the next round to start."""
+    """These are the ids of the linearizable reads that wait for the next round of ReadIndex
+    heartbeats to start."""
     rounds: list[tuple[int, int, int, list[int]]] = field(default_factory=list)
     """Each round that awaits its quorum is listed as (number, start time in microseconds, index to
     read at, contexts of its reads)."""
@@ -191,13 +192,14 @@ class RaftLeader:
     """The term's no-op has this index. No earlier entry is committed by counting replicas (Raft
     paper, 5.4.2)."""
     heartbeat_us: int | None
-    """The next heartbeats are due at this time. It is None after hibernation, until the next tick
-    sets it."""
+    """The leader's next heartbeats are due at this time. It is None when an idle leader, which had
+    stopped its timer, has work again, until the next tick sets it."""
     check_us: int
     """At this time the leader checks that it still hears a quorum, and steps down if not."""
     silent_us: int | None = None
-    """While `heartbeat_us` is None, this keeps its former value if unresponsive followers are
-    waiting for that heartbeat."""
+    """This keeps the heartbeat deadline for unresponsive followers while `heartbeat_us` is reset to
+    None. Otherwise a series of writes, each of which resets it, would postpone their heartbeat for
+    ever."""
     send_due: bool = True
     """This is true if the next Ready should check for appends to send."""
     reads: ReadRounds = field(default_factory=ReadRounds)
@@ -208,5 +210,6 @@ class RaftLeader:
     """No other replica can lead before this time, so reads need no quorum. It is 0 without a lease:
     see `raftlog.core.reads`."""
     lease_void: bool = False
-    """The leader takes no more leases in this term once it has sent TimeoutNow, because voters
-    grant that campaign despite their pledges."""
+    """This is true once the leader has sent TimeoutNow in this term, and means that it may no
+    longer serve reads from a lease. Voters grant the target's campaign at once, even during the
+    lease."""

@@ -1,13 +1,13 @@
 """Sends a snapshot to a follower that needs compacted entries, and receives it there.
 
-See the Raft paper, section 7. The leader requests one chunk at a time from its host, and the next
-one when the follower replies. After a heartbeat interval without a reply, it requests the chunk at
-the follower's cursor again.
+See the Raft paper, section 7. The Raft core does no I/O, so the leader requests one chunk at a time
+from the engine that runs it, and the next one when the follower replies. After a heartbeat interval
+without a reply, it again requests the chunk that the follower expects.
 
-The follower hands each chunk to its host, and replies once the chunk is stored. From the last chunk
-until the host has installed the snapshot, the follower ignores appends, does not move its commit
-index and does not campaign, because its log is about to be replaced. If the log already has the
-snapshot's position, only the commit index moves, and the log is kept.
+The follower hands each chunk to its engine, and replies once the chunk is stored. From the last
+chunk until the engine has installed the snapshot, the follower ignores appends, does not move its
+commit index and does not campaign, because its log is about to be replaced. If the log already has
+the snapshot's position, only the commit index moves, and the log is kept.
 """
 
 from __future__ import annotations
@@ -47,7 +47,7 @@ def ask_again(replica: RaftReplica, leader: RaftLeader) -> None:
 
 
 def send(replica: RaftReplica, progress: Progress, chunk: SnapshotChunk) -> None:
-    """Send the snapshot chunk that the host has read, unless the follower no longer needs it."""
+    """Send the snapshot chunk that the engine has read, unless the follower no longer needs it."""
     index = chunk.meta.position.index
     expected = index == progress.snapshot_index and chunk.cursor == progress.snapshot_cursor
     newer = index > progress.snapshot_index and chunk.cursor == 0
@@ -81,8 +81,8 @@ def on_reply(
 
 
 def ask(replica: RaftReplica, progress: Progress) -> None:
-    """Request from the host the snapshot chunk that the follower expects next, unless the throttle
-    for learners forbids it now."""
+    """Request from the engine the snapshot chunk that the follower expects next, unless the
+    throttle for learners forbids it now."""
     limit = replica.limit_to(progress.replica)
     if limit is not None and not limit.allows(replica.now_us, progress):
         progress.asked_us = 0  # ask at the next heartbeat
@@ -98,7 +98,7 @@ def ask(replica: RaftReplica, progress: Progress) -> None:
 def on_chunk(
     replica: RaftReplica, state: Follower, sender: ReplicaId, chunk: SnapshotChunk
 ) -> None:
-    """Hand a chunk of the leader's snapshot to the host, unless the chunk is out of order or this
+    """Hand a chunk of the leader's snapshot to the engine, unless the chunk is out of order or this
     log already has the snapshot's position."""
     position = chunk.meta.position
     log = replica.log
@@ -137,7 +137,7 @@ def _not_needed(replica: RaftReplica, state: Follower, sender: ReplicaId, index:
 
 
 def stored(replica: RaftReplica, install: SnapshotInstall) -> None:
-    """Reply to the leader now that the host has stored a snapshot chunk. After the last chunk,
+    """Reply to the leader now that the engine has stored a snapshot chunk. After the last chunk,
     first restart the log at the snapshot's position."""
     if install.done:
         _installed(replica, install.meta)

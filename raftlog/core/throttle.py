@@ -11,17 +11,18 @@ from collections.abc import Hashable
 
 UNLIMITED = 2**63 - 1
 SAVED_US = 1_000_000
-"""The throttle saves up at most this much unused time for a burst. It must exceed a heartbeat
-interval, or the configured rate could not be reached."""
+"""After an idle period, the throttle allows a burst of at most this much time's worth of bytes.
+That must exceed a heartbeat interval, or the configured rate could not be reached."""
 
 
 class ReplicationThrottle:
-    """Limits a byte rate with a token bucket that is measured in time: all bytes so far are paid
-    for at `_free_us`.
+    """Limits the byte rate of replication to learners, like a token bucket. Instead of tokens it
+    tracks `_free_us`, the time at which the bytes sent so far have been paid for at the configured
+    rate.
 
-    The last message may exceed the remaining budget, so that any size gets through; the next one
-    then waits longer. Learners that had to wait take turns. Otherwise one that always asks just
-    when the budget returns would starve the others.
+    A message of any size may pass after that time; the next one then waits correspondingly longer.
+    Learners that had to wait take turns. Otherwise one that always asks at just the right moment
+    would starve the others.
     """
 
     __slots__ = ("_free_us", "_message_us", "_waiting", "bytes_per_s", "total_bytes")
@@ -32,13 +33,15 @@ class ReplicationThrottle:
         """This counts all bytes that have passed the throttle, for metrics."""
         self._free_us = 0
         self._message_us = 0
-        """The last message cost this much time at the configured rate."""
+        """This is the size of the last message divided by the rate limit: the time for which it
+        blocks further messages."""
         self._waiting: dict[Hashable, int] = {}
-        """This maps each refused caller to when it last asked, in the order of their first
-        refusals."""
+        """This is the queue of callers that the throttle has refused, in the order of their first
+        refusals. It maps each to the time when it last asked."""
 
     def limit(self, bytes_per_s: int) -> None:
-        """Change the rate. A new rate starts afresh, without the debt of earlier messages."""
+        """Change the rate limit. If it differs from the old one, the bytes already sent no longer
+        delay further messages."""
         if bytes_per_s != self.bytes_per_s:
             self.bytes_per_s = bytes_per_s
             self._free_us = 0
@@ -46,13 +49,13 @@ class ReplicationThrottle:
             self._waiting.clear()
 
     def is_free(self, now_us: int) -> bool:
-        """Return whether the budget is available and nobody is queued, so that any caller would be
-        allowed."""
+        """Return whether the throttle would let any caller send now: the rate limit is not
+        exceeded, and nobody is queued."""
         return now_us >= self._free_us and not self._waiting
 
     def allows(self, now_us: int, who: Hashable) -> bool:
-        """Return whether `who` may send or acknowledge more now, and queue it if not. Budget for
-        one message is reserved for each caller ahead of it."""
+        """Return whether the rate limit lets `who` send or acknowledge more data now, and queue it
+        if not. Bandwidth for one message is reserved for each caller ahead of it in the queue."""
         left_us = now_us - self._free_us
         if left_us >= 0 and (
             not self._waiting or left_us >= self._before(now_us, who) * self._message_us
@@ -75,7 +78,8 @@ class ReplicationThrottle:
         return count
 
     def take(self, now_us: int, size: int, who: Hashable) -> None:
-        """Charge `size` bytes to the budget, and remove `who` from the queue."""
+        """Count `size` bytes that `who` has transferred towards the rate limit, and remove it from
+        the queue of throttled callers."""
         self.total_bytes += size
         since_us = max(self._free_us, now_us - SAVED_US)
         self._message_us = size * 1_000_000 // self.bytes_per_s

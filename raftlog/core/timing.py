@@ -1,4 +1,5 @@
-"""Defines the timeouts and limits of the Raft core. Times are microseconds of the host's clock."""
+"""Defines the timeouts and limits of the Raft core. Times are microseconds of the caller's
+monotonic clock."""
 
 from __future__ import annotations
 

@@ -1,10 +1,11 @@
-"""Guards the engine's callbacks, so that an unexpected exception ends the engine.
+"""Guards the engine's callbacks, so that an unexpected exception in one stops the engine and ends
+the process.
 
-A callback that raises leaves the engine in an inconsistent state: decisions that were taken and not
-written, or a pass that never ends. Code further up the stack, such as the task of a connection,
-might catch the exception without knowing that. So every callback of the engine runs under this
-guard, and an unexpected exception ends the engine, which ends the process. Requests and
-periodic tasks end sooner, at the engine's boundary (`raftlog.boundary`).
+A callback that raises leaves the engine in an inconsistent state: Raft decisions that were taken
+and not written, or a flush that never finishes. Code further up the stack, such as the task of a
+connection, might catch the exception without knowing that. So every callback of the engine runs
+under this guard. Exceptions in requests and periodic tasks are caught earlier, by
+`raftlog.boundary`, and need not be fatal.
 """
 
 from __future__ import annotations
@@ -29,8 +30,9 @@ class GuardedReactor:
         self.wall_ms = reactor.wall_ms
         is_real = getattr(reactor, "contains_faults", False)
         self.boundary = Boundary(reactor.now_us, broken, strict=not is_real)
-        """The boundary treats every exception as fatal unless the host sets `contains_faults`,
-        which simulations do not."""
+        """This decides whether an unexpected exception in a request or a periodic task ends the
+        process. Every one does, unless the wrapped reactor sets `contains_faults`, as real ones do
+        and simulated ones do not."""
         self.background_jobs = 0
         """This counts the unfinished jobs of the background thread and of the threads for reads."""
 
@@ -39,8 +41,8 @@ class GuardedReactor:
         return self._reactor.call_at(when_us, partial(self.guard, callback))
 
     def call_soon(self, callback: Callable[[], None]) -> None:
-        """Run `callback` at the end of this pass of the loop. An exception in it stops the
-        engine."""
+        """Run `callback` at the end of this iteration of the event loop. An exception in it stops
+        the engine."""
         self._reactor.call_soon(partial(self.guard, callback))
 
     def offload(

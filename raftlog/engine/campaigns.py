@@ -49,12 +49,14 @@ class Campaigns:
         self._quick_us = (timing.election_min_us + timing.election_max_us) // 2
         self._answer_us = timing.heartbeat_us
         self._timeout_us = 2 * timing.election_max_us
-        """After this time a campaign no longer counts towards the limit."""
+        """An election that has lasted this long no longer counts towards the limit on simultaneous
+        elections."""
         self.under_way: dict[int, int] = {}
-        """This maps the id of each group that holds a slot to the time when its campaign began."""
+        """This maps the id of each group whose election counts towards the limit on simultaneous
+        elections to the time when it began."""
         self._waiting: dict[int, tuple[int, Group]] = {}
-        """This maps the id of each queued group to its rank and the group. Lower ranks campaign
-        first."""
+        """This maps the id of each group that waits for permission to start an election to its
+        priority and the group. Lower numbers go first."""
         self._order: list[tuple[int, int, int]] = []
         """This heap of (rank, arrival, group id) orders the queue. Entries of groups that no longer
         wait are skipped."""
@@ -66,8 +68,8 @@ class Campaigns:
         self._shrunk_us = 0
 
     def admit(self, group: Group, now_us: int) -> bool:
-        """Return whether the group may campaign now. If not, it waits for a free slot, or for an
-        unreachable voter to return."""
+        """Return whether the group may start an election now. If not, it waits until fewer
+        elections are running, or until an unreachable voter returns."""
         if group.id == METADATA_GROUP:
             return True
         if not self._reaches_majority(group):
@@ -81,8 +83,8 @@ class Campaigns:
         return True
 
     def _enqueue(self, group: Group) -> None:
-        """Queue a group for a campaign slot. A group that is already queued can only move
-        forward."""
+        """Queue a group until the limit on simultaneous elections lets it start one. If it is
+        already queued, its priority can only rise."""
         rank = -group.written_us if group.campaigns_first else _LAST
         waiting = self._waiting.get(group.id)
         if waiting is None or rank < waiting[0]:
@@ -99,15 +101,17 @@ class Campaigns:
         return False
 
     def reconnected(self) -> list[Group]:
-        """Return the groups that were waiting for an unreachable voter, now that one is back. They
-        must ask for admission again."""
+        """Return the groups whose elections were postponed because most of their voters were
+        unreachable, and forget them. Call this when a voter is back; each group must then call
+        `admit` again."""
         self._hopeless.clear()
         groups, self._cut_off = list(self._cut_off.values()), {}
         return groups
 
     def update(self, group: Group, now_us: int) -> None:
-        """Release a campaigning group's slot if its campaign has ended or timed out, and adapt the
-        limit to how long it took."""
+        """Stop counting a group's election towards the limit on simultaneous elections, if it
+        has ended or timed out. The limit grows after a quick election, and is halved after a
+        slow one."""
         node, took_us = group.node, now_us - self.under_way[group.id]
         if node.role is not Role.FOLLOWER and not node.confirmed:
             if took_us >= self._answer_us and not self._reaches_majority(group):
@@ -122,13 +126,14 @@ class Campaigns:
         self._release(group, now_us)
 
     def forget(self, group: Group, now_us: int) -> None:
-        """Drop a group that was removed or went offline, and release its slot."""
+        """Forget the running or queued election of a group that was removed or went offline, so
+        that another group can start one."""
         self._cut_off.pop(group.id, None)
         self._release(group, now_us)
 
     def _release(self, group: Group, now_us: int) -> None:
-        """Release the group's slot or its place in the queue, and start as many queued campaigns as
-        fit."""
+        """Forget the group's running or queued election, and start as many queued ones as the limit
+        on simultaneous elections now allows."""
         self._waiting.pop(group.id, None)
         self.under_way.pop(group.id, None)
         while self._order and len(self.under_way) < self._slots:

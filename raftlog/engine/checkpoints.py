@@ -55,11 +55,13 @@ class Checkpoints:
         runs: Callable[[Group], bool],
         counted: Callable[[Group, Job], Job],
     ) -> None:
-        """`counted` wraps each sync job for `WriteBack`, which counts unsynced bytes. `reactor`
-        must stop the engine when a callback raises an exception."""
+        """`counted(group, job)` wraps each job that syncs a group's files, so that the engine can
+        track its unsynced bytes (`WriteBack.counted`). `reactor` must stop the engine when a
+        callback raises an exception."""
         self.run_all: RunAll = in_order
-        """This runs the sync jobs of a step. A host with threads replaces it to run them
-        concurrently, but not on the write-ahead log's threads."""
+        """This function runs a batch of jobs that sync groups' files, by default one after another.
+        An embedder with threads replaces it to run them concurrently, but not on the threads that
+        sync the write-ahead log."""
         self._wal = wal
         self._reactor = reactor
         self._runs = runs
@@ -110,11 +112,12 @@ class Checkpoints:
         self._reactor.offload(partial(self.run_all, jobs), synced, background=True)
 
     def _capture(self, group: Group) -> _Capture | None:
-        """Note the end of a group's log and make its sync job, or return None if the group cannot
-        be checkpointed now.
+        """Note the end of a group's log and make the job that syncs its files, or return None if
+        the group cannot be checkpointed now.
 
-        Most pauses end with a disk write, so their groups can wait. A pause for a read can last
-        much longer, so it allows a checkpoint.
+        A group whose files are being truncated or replaced is skipped, because that ends soon, with
+        a disk write. The exception is a truncation that waits for a disk read, which can take much
+        longer.
         """
         if not self._runs(group) or group.pause.state not in (
             PauseState.RUNNING,
@@ -130,8 +133,8 @@ class Checkpoints:
         return _Capture(group, checkpoint, group.truncations, self._counted(group, job))
 
     def _stage(self, capture: _Capture) -> None:
-        """Stage the checkpoint of a finished sync, unless the log was truncated or the group
-        removed meanwhile."""
+        """Add a checkpoint to the write-ahead log's next group commit, now that the group's files
+        are synced. Skip it if the log was truncated or the group removed during the sync."""
         group, checkpoint, truncations, _ = capture
         group.syncs_running -= 1
         # After a truncation, other entries may have the checkpoint's indexes, and the sync has not
@@ -146,8 +149,9 @@ class Checkpoints:
             self._wal.stage_checkpoint(group.id, checkpoint)
 
     def cover_references(self, groups: Iterable[Group]) -> None:
-        """Before a clean shutdown, checkpoint the logs whose payloads the write-ahead log only
-        refers to, so that the next start need not copy them. The call blocks.
+        """Before a clean shutdown, sync and checkpoint each log for which the write-ahead log only
+        points to payloads in the log's own files. The next start then need not copy those payloads.
+        The call blocks.
 
         A log is skipped if an earlier sync is not known to have succeeded, because its next job
         would not repeat that sync.

@@ -1,5 +1,5 @@
-"""Implements the engine's loop: it feeds events to the Raft groups, carries out their decisions
-once per pass, and reports finished syncs back to them."""
+"""Implements the engine's loop: it feeds events to the Raft groups, carries out their decisions in
+one batch per iteration of the event loop, and reports finished syncs back to them."""
 
 from __future__ import annotations
 
@@ -42,8 +42,9 @@ Decided = tuple[Group, Ready]
 
 
 def _ignore_bad_message(group: int, sender: ReplicaId, fault: PeerFault) -> None:
-    """Ignore a peer's invalid message. Compiled modules do not log, so
-    `raftlog.engine.network.identities` installs a callback that does."""
+    """Ignore a peer's invalid Raft message. This is the default for `on_bad_message`, because
+    modules that are compiled to C do not log; `raftlog.engine.network.identities` installs a
+    callback that does."""
 
 
 class Engine:
@@ -85,14 +86,16 @@ class Engine:
         """This is called with the group, the sender and the fault when a message is dropped for
         breaking Raft's rules."""
         self.on_rewound: Callable[[int], None] = lambda group: None
-        """This is called with a group's id once it is durably offline with `OfflineCause.REWOUND`.
-        The callback may use `restart_group`."""
+        """This is called with a group's id once its replica is durably offline because the cluster
+        was restored from disk snapshots, and the group has continued from an earlier state than
+        this replica has. The callback may start the replica over with `restart_group`."""
         self.before_group_commit: Callable[[bool], None] = lambda is_election: None
-        """This hook may add control records to the write-ahead log. Its argument tells whether the
-        group commit belongs to an election.
+        """This hook runs before a group commit of the write-ahead log, and may add control records
+        (node-wide keys and values) to it. Its argument tells whether the group commit belongs to an
+        election.
 
-        It runs before each group commit that has more than partitions' records, and before the
-        others once per heartbeat interval.
+        It always runs if the group commit has more than partitions' entries, such as a vote or
+        metadata. Otherwise it runs once per heartbeat interval.
         """
         self.has_voted = False
         """This is true once this process has voted in a group that has other voters."""
@@ -108,7 +111,8 @@ class Engine:
         self._failure: BaseException | None = None
         self._dirty: list[Group] = []
         self._heard: list[Group] = []
-        """The `when_heard` callbacks of these groups are due at the end of this pass."""
+        """These groups have had an event, so their `when_heard` callbacks run at the end of the
+        current flush."""
         self._scheduled = False
         self._durable_callbacks: list[Callable[[], None]] = []
         self._turns = self._passes = self._in = self._unknown = 0
@@ -218,8 +222,9 @@ class Engine:
         return group
 
     def catch_up_before_voting(self) -> None:
-        """Make every group catch up before it votes again, because a clone has acted in this node's
-        name (see `Node.catch_up_before_voting`).
+        """Make every group stop voting until it has caught up with a new leader. Call this when
+        another process, on a copy of this node's disk, may have voted and acknowledged entries
+        under the same id (see `Node.catch_up_before_voting`).
 
         That also applies to groups that are added before `has_caught_up` returns True.
         """
@@ -229,19 +234,21 @@ class Engine:
             group.mark_dirty()
 
     def has_caught_up(self) -> bool:
-        """Return whether every group may vote again after `catch_up_before_voting`."""
+        """Return whether all groups may vote again, after `catch_up_before_voting` has made them
+        stop until they have caught up with a new leader."""
         if self._is_catching_up:
             self._is_catching_up = any(each.node.is_catching_up for each in self.groups.values())
         return not self._is_catching_up
 
     def awake_groups(self) -> list[Group]:
-        """Return the groups that have a timer, which are those that do not hibernate."""
+        """Return the groups that have a running Raft timer. Idle groups have none, and rely on the
+        heartbeats that the nodes share."""
         return self._schedule.groups()
 
     def remove_group(self, group_id: int) -> None:
-        """Remove a group, for example because its topic was deleted. The group may also be one
-        whose creation is staged and that does not run yet. The caller removes its files
-        afterwards."""
+        """Remove a group, for example because its topic was deleted. It may also be one that does
+        not run yet, because its creation is not yet durable in the write-ahead log. The caller
+        removes its files afterwards."""
         group = self.groups.pop(group_id, None)
         self.wal.stage_drop(group_id)
         if group is None:
@@ -254,9 +261,11 @@ class Engine:
         self.request_flush()
 
     def restart_group(self, group_id: int, creation: bytes) -> HardState:
-        """Give a durably offline group an empty log, and return its term and vote, which it keeps.
+        """Start an offline replica over with an empty log, and return its term and vote, which it
+        keeps.
 
-        The caller must have removed the group's files, and then adds it again as a new group.
+        The write-ahead log must already have durably recorded it as offline, and the caller must
+        have removed its files. The caller then adds it again as a new group.
         """
         hard_state = self.wal.stage_restart(group_id, creation)
         self._offline.forget(group_id)
@@ -375,13 +384,14 @@ class Engine:
             group.mark_dirty()
 
     def refuse_entries(self, refuse: bool) -> None:
-        """Refuse data from leaders while the disk is nearly full, except for the metadata group.
-        Elections and trims continue: they are small, and trims free space."""
+        """Set whether to drop appends with data and snapshot chunks from leaders, because the disk
+        is nearly full. The metadata group is exempt. Elections continue, and so do the entries that
+        delete a log's oldest records: they are small, and free space."""
         self._refusing = refuse
 
     def coalesce_commits(self) -> None:
-        """Let the heartbeat between peers carry the commit indexes of all groups that it covers
-        (`network.commits`).
+        """From now on, send commit indexes with the one heartbeat that each pair of nodes shares,
+        instead of a Raft heartbeat per group (see `network.commits`).
 
         Call this only when no peer can run a release without this method: such a peer would close
         the connection.
@@ -414,7 +424,7 @@ class Engine:
         group.mark_dirty()
 
     def request_flush(self) -> None:
-        """Schedule `flush` for the end of this pass."""
+        """Schedule `flush` for the end of this iteration of the event loop."""
         if not self._scheduled and not self._failed:
             self._scheduled = True
             self.reactor.call_soon(self._flush_soon)
@@ -427,8 +437,8 @@ class Engine:
 
     @property
     def turns(self) -> int:
-        """Return the number of the last heartbeat interval in which the engine checked for work. It
-        rises with every interval while the loop is healthy, so a watchdog can detect a stall."""
+        """Return a counter that rises once per heartbeat interval for as long as the engine's loop
+        runs, so that a watchdog can detect a stall."""
         return self._turns
 
     def flush(self) -> None:
@@ -607,8 +617,12 @@ class Engine:
         self.flush()
 
     def _durable_in_pause(self, group: Group, number: int) -> None:
-        """Handle a durable Ready of a paused group. The core is told only once the group's own
-        files have that Ready too, because it then drops the entries from memory."""
+        """Handle the news that Ready `number` is durable in the write-ahead log, for a group whose
+        own files are being truncated or replaced.
+
+        The Raft core is told only once those files have that Ready too, because it then drops the
+        entries from memory.
+        """
         pause = group.pause
         pause.durable = number
         if pause.state is PauseState.CUTTING:
@@ -619,8 +633,9 @@ class Engine:
             self._stored(group, number)
 
     def _stored(self, group: Group, number: int) -> None:
-        """Tell the group's core that Ready `number` is durable. That ends a pause which began with
-        this Ready or an earlier one."""
+        """Tell the group's Raft core that Ready `number` is durable. If the group had stopped
+        applying entries because this Ready or an earlier one truncated or replaced its files, it
+        resumes."""
         if self._guard(group, group.node.stored, number):
             pause = group.pause
             if not pause.is_running and pause.number <= number:
@@ -688,8 +703,9 @@ class Engine:
             group.log.close()
 
     def _broken(self, error: BaseException) -> None:
-        """Stop after a failed write or sync, or an unexpected exception. It is unknown what is
-        durable and how far the pass came, so nothing is acknowledged or sent any more."""
+        """Stop the engine and call `fail`, after a failed write or sync or an unexpected exception.
+        It is then unknown what is durable and which decisions were carried out, so nothing is
+        acknowledged or sent any more."""
         if self._failed:
             if error is self._failure:
                 raise error  # raised by `fail`, for the code that runs this process

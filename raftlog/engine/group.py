@@ -26,8 +26,8 @@ class Outcome(Enum):
     """The proposal is committed and applied on this replica. For a read, the local state is
     current."""
     UNKNOWN = "unknown"
-    """Leadership was lost first. The next leader may still commit a proposed entry; a read should
-    be retried."""
+    """The replica lost its leadership before the request completed. The next leader may still
+    commit a proposed entry; a read should be retried."""
 
 
 class SnapshotSink(Protocol):
@@ -75,7 +75,8 @@ class Application(Protocol):
         further calls follow.
 
         This may be called from within any other call of the group, so it must not call back into
-        the group. Pending requests are answered with UNKNOWN later in the pass.
+        the group. Pending proposals and reads get the outcome UNKNOWN later in this iteration of
+        the event loop.
         """
 
     def read_snapshot(self, cursor: int, max_bytes: int) -> tuple[SnapshotMeta, bytes, bool]:
@@ -150,24 +151,29 @@ class Group:
         """This is true from a call of `campaign` until that campaign begins."""
         self.appended = -1
         """This is the number of the last Ready whose entries were appended to the group's files
-        before they were staged in the write-ahead log."""
+        early, so that the write-ahead log could point to them there. The engine must not append
+        those entries again."""
         self.backlog_bytes = 0
-        """This estimates the unsynced payload that a sync of the group's file would also have to
-        write. See `raftlog.engine.references`."""
+        """This estimates the unsynced bytes in the group's own file. They add to the cost of
+        syncing that file instead of copying a large append into the write-ahead log; see
+        `raftlog.engine.references`."""
         self.before_write: Callable[[Sequence[Entry]], None] | None = None
         """This hook is called with new entries before any file has them."""
         self.checkpoint_requested = False
         self.syncs_running = 0
-        """This counts the log's sync jobs that have not reported success yet."""
+        """This counts the jobs that were started to sync the group's own files, and have not
+        reported success yet."""
         self.pause = GroupPause()
-        """The pause state decides whether the group may write, apply and acknowledge. See
+        """This tracks whether the group's files are being truncated or replaced by a snapshot,
+        which delays its writes, its acks and the applying of entries. See
         `raftlog.engine.pauses`."""
         self.waiters: list[tuple[int, Callable[[Outcome], None]]] = []
         self.new_reads: list[Callable[[Outcome], None]] = []
-        """These reads were requested in this pass, and go to the Raft core together at its end."""
+        """These are the callbacks of the linearizable reads requested in this iteration of the
+        event loop. At its end they go to the Raft core as one read."""
         self.reads: dict[int, list[Callable[[Outcome], None]]] = {}
-        """These reads are with the Raft core and await their answer. The key is the context that
-        the core returns."""
+        """This holds the callbacks of the linearizable reads that wait for the Raft core's answer,
+        keyed by the id (context) under which the core got them."""
         self.listeners: list[Callable[[], None]] = []
         """These callbacks of `when_heard` run at the group's next event."""
         self.sink: tuple[SnapshotMeta, SnapshotSink] | None = None
@@ -186,14 +192,15 @@ class Group:
 
     @property
     def installing(self) -> int:
-        """Return the number of the Ready whose truncation or snapshot has paused the group, or 0 if
-        it is not paused."""
+        """While the group's files are being truncated or replaced by a snapshot, return the number
+        of the Ready that ordered this. Otherwise return 0."""
         return self.pause.number
 
     @property
     def replacing(self) -> int:
-        """While a snapshot is installed in the background, return the number of the Ready that is
-        reported as stored afterwards. Otherwise return 0."""
+        """While a background job replaces the group's files by a snapshot, return the number of
+        the Ready that the Raft core will be told is durable when the job has ended. Otherwise
+        return 0."""
         pause = self.pause
         return max(pause.number, pause.durable) if pause.state is PauseState.REPLACING else 0
 
@@ -238,8 +245,8 @@ class Group:
         return None
 
     def transfer(self, target: ReplicaId) -> None:
-        """Transfer the leadership to `target`; to this replica: cancel a transfer. Raises
-        NotLeader, and Misconfigured if `target` does not vote."""
+        """Start to transfer the leadership to `target`. Naming this replica itself cancels a
+        transfer. Raises NotLeader, and Misconfigured if `target` is not a voter."""
         refusal = self.try_transfer(target)
         if refusal is not None:
             raise refusal
@@ -288,11 +295,12 @@ class Group:
             callback()
 
     def read(self, on_done: Callable[[Outcome], None], now_us: int = 0) -> None:
-        """Confirm the leadership with a round of heartbeats (ReadIndex), then call `on_done`.
+        """Request a linearizable read: confirm the leadership with a round of heartbeats
+        (ReadIndex), then call `on_done`.
 
-        If the timing allows lease reads, a valid lease replaces the round. All reads of one pass
-        are one read for the core, which limits how many can wait. Raises GroupOffline. In a group
-        that was removed, the outcome is UNKNOWN.
+        If lease reads are enabled, a valid lease replaces the round. The Raft core limits how many
+        reads can wait, but all those of one iteration of the event loop count as one. Raises
+        GroupOffline. In a group that was removed, the outcome is UNKNOWN.
         """
         if self.offline:
             raise self._out_of_service()
@@ -301,10 +309,11 @@ class Group:
         self.mark_dirty()
 
     def start_reads(self, now_us: int) -> None:
-        """Hand all reads of this pass to the Raft core as one read.
+        """Hand all linearizable reads requested in this iteration of the event loop to the Raft
+        core, as one read.
 
-        This must wait for the end of the pass, because a lease has to be valid when the last of the
-        reads was requested.
+        This must wait for the end of the iteration, because a leader's lease has to be valid when
+        the last of the reads was requested.
         """
         context = self._next_context
         self._next_context += 1
@@ -317,7 +326,8 @@ class Group:
             on_done(outcome)
 
     def mark_dirty(self) -> None:
-        """Include this group in the next flush."""
+        """Mark this group as changed, so that the engine carries out its Raft decisions at the end
+        of this iteration of the event loop."""
         if not self.dirty:
             self._mark(self)
 

@@ -52,10 +52,11 @@ class OfflineGroups:
         self._failed = failed
 
     def guard(self, group: Group, step: Callable[..., None], *args: object) -> bool:
-        """Run a step of a group, and take the group offline if it raises CorruptLog.
+        """Call `step(*args)` on behalf of a group, and take the group offline if that raises
+        CorruptLog.
 
-        Returns False if the group is offline, by this step or before. The step is not run for a
-        group that was offline before: it must not acknowledge anything.
+        Return False if the group is offline, because of this call or from before. `step` is not
+        called for a group that was offline before, which must not acknowledge anything.
         """
         if group.offline:
             return False
@@ -67,7 +68,8 @@ class OfflineGroups:
         return True
 
     def take(self, group: Group, reason: str) -> None:
-        """Take the group out of service. Its pending requests are answered later in this pass."""
+        """Take this node's replica of the group out of service. Its pending proposals and reads get
+        the outcome UNKNOWN later in this iteration of the event loop."""
         if self._groups.get(group.id) is not group:
             return  # offline already
         # Remove the group first. From here on it gets no messages or ticks, and `guard` keeps a
@@ -109,7 +111,9 @@ class OfflineGroups:
             self._failed(error)
 
     def _hand_over(self, group: Group) -> None:
-        """Ask another voter to campaign at once. Whoever wins has all committed entries."""
+        """Ask another voter to campaign at once, because this leader is going offline. That is safe
+        without waiting for it to catch up: Raft elects only a replica that has all committed
+        entries."""
         successor = self._reach.best_successor(group)
         if successor is not None:
             self._links.send_message(group.id, successor, TimeoutNow(group.node.term))
@@ -133,4 +137,5 @@ class OfflineGroups:
 
 
 def _nothing() -> None:
-    """Do nothing. Passing this to `after_durable` makes the engine write the staged records."""
+    """Do nothing. The engine starts a group commit whenever a callback waits in `after_durable`, so
+    passing this one gets the pending records written."""

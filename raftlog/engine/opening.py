@@ -34,18 +34,21 @@ Known = Mapping[int, RecoveredGroup]
 
 
 class GroupKeeper(Protocol):
-    """A keeper owns some of the groups in a data directory, and opens and starts them for
-    `open_groups`, which calls its methods in this order."""
+    """`open_groups` uses this interface to recover one kind of Raft group in a data directory, such
+    as the partitions or the state machines. An implementation (a *keeper*) opens its groups' logs,
+    replays their entries and starts them. Its methods are called in this order."""
 
     def keeps(self, group: int) -> bool:
-        """Return whether this group of the write-ahead log belongs to this keeper."""
+        """Return whether this object is responsible for opening and starting `group`, an id that
+        recovery has found in the write-ahead log."""
 
     def open(self, engine: Engine, known: Known) -> Mapping[int, GroupLog]:
-        """Open the keeper's logs at their checkpoints, and return them by group id. `known` has its
-        groups in the write-ahead log.
+        """Open the logs of the groups that this object is responsible for, each truncated to its
+        checkpoint, and return them by group id. `known` has what recovery found about these groups
+        in the write-ahead log.
 
         Leave out groups that are damaged or still offline, and report them to `Engine.add_offline`.
-        Stage the creation of any new group.
+        Record any new group with `Wal.stage_create`.
         """
 
     def replay(self, group: int, entries: list[Entry]) -> None:
@@ -58,8 +61,9 @@ class GroupKeeper(Protocol):
 
 @runtime_checkable
 class ReferringKeeper(GroupKeeper, Protocol):
-    """This kind of keeper has `ReferableLog`s, for whose payloads the write-ahead log may hold only
-    references."""
+    """A `GroupKeeper` implements this extension if the write-ahead log may only point to payloads
+    in its groups' own files (`ReferableLog`), instead of holding copies. Recovery may then find
+    that a payload is lost."""
 
     def lost(self, group: int, reason: str) -> None:
         """Take `group` offline, because durable entries of its opened log cannot be replayed."""
@@ -67,12 +71,12 @@ class ReferringKeeper(GroupKeeper, Protocol):
 
 @runtime_checkable
 class ReturningKeeper(GroupKeeper, Protocol):
-    """The offline groups of this kind of keeper may return to service at a start: see
-    `raftlog.engine.returning`."""
+    """A `GroupKeeper` implements this extension if replicas that it had taken offline may return to
+    service at startup, once their logs prove complete. See `raftlog.engine.returning`."""
 
     def reopener(self, known: Known) -> Reopener:
-        """Return the object that reopens this keeper's logs to check them. It is called before
-        `open`."""
+        """Return the object with which recovery opens these groups' logs on trial, to check whether
+        they are complete. This is called before `open`."""
 
 
 def open_groups(engine: Engine, recovered: Recovered, *keepers: GroupKeeper) -> None:
@@ -113,7 +117,8 @@ def open_groups(engine: Engine, recovered: Recovered, *keepers: GroupKeeper) -> 
 
 
 def refuse_strangers(known: Known, *keepers: GroupKeeper) -> None:
-    """Raise Misconfigured for a group that belongs to no keeper."""
+    """Raise Misconfigured if the write-ahead log has a group that none of `keepers`, the objects
+    that open and start groups, is responsible for."""
     for group in sorted(known):
         if not any(keeper.keeps(group) for keeper in keepers):
             raise Misconfigured(
@@ -191,8 +196,9 @@ class StateMachines:
         self._damaged: dict[int, CorruptLog] = {}
 
     def check(self, known: Known, last_round: int) -> None:
-        """Raise an error if the directory has an unknown group or unreadable files, which would
-        abort the start. Pass this to `Wal.open` if there is no other keeper."""
+        """Raise an error if the data directory has a group without a state machine, or unreadable
+        files, which would abort the start. Pass this to `Wal.open` if the directory has no groups
+        other than these state machines."""
         refuse_strangers(known, self)
         for group in known:
             if not known[group].offline:
@@ -209,8 +215,9 @@ class StateMachines:
                     self._damaged[group] = error
 
     def load(self) -> Iterator[None]:
-        """Restore the snapshots of the logs that `open_logs` has opened, ahead of `open`. The
-        generator yields between steps, so that other work can run."""
+        """Restore each state machine from the snapshot of the log that `open_logs` has opened,
+        so that `open` need not do it. The generator yields between steps, so that other work can
+        run."""
         for group, log in list(self._logs.items()):
             try:
                 yield from self._machines[group].adopt_in_steps(log)
@@ -219,7 +226,8 @@ class StateMachines:
                 self._logs.pop(group).close()
 
     def close(self) -> None:
-        """Close the logs, if they were opened ahead and no engine has started them."""
+        """Close the logs that `open_logs` has opened. Call this only if no engine has started their
+        groups."""
         for log in self._logs.values():
             log.close()
 
@@ -277,7 +285,8 @@ def open_log(
     *,
     segment_bytes: int = SEGMENT_BYTES,
 ) -> SegmentLog:
-    """Open the log of a state machine at its checkpoint, before the replay, or create a new one."""
+    """Open the log of a state machine at its checkpoint, so that the write-ahead log's later
+    entries can be replayed into it. Without a checkpoint, create an empty log."""
     if known is not None and (known.checkpoint is not None or known.trusted):
         return SegmentLog.open(
             fs, path, known.checkpoint, known.trusted, segment_bytes=segment_bytes

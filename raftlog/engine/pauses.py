@@ -1,11 +1,12 @@
-"""Tracks a group's pauses: the times in which its own files differ from what its Raft core
-believes.
+"""Tracks the periods (*pauses*) in which a Raft group's own files still hold entries that its Raft
+core has already replaced.
 
 Two things replace entries in a group's files, and both wait for the disk: a truncation that the
 write-ahead log must have first (`pacing.late_cuts`), and a leader's snapshot (`snapshot_transfer`).
-In every state but RUNNING, the files may hold other entries than the commit index refers to. So
-nothing is applied or trimmed, and the write-ahead log gets no reference to the files. Of these
-states, only READING allows a checkpoint.
+During a pause, the files may hold other entries than the commit index refers to. So no entries are
+applied, none are deleted from the log's start, and the write-ahead log copies payloads instead of
+pointing to them in the files. A checkpoint is taken during a pause only while a truncation waits
+for a disk read (the state READING).
 
 `TRANSITIONS` has all changes of the state, and `diagram` draws the picture in
 docs/internals/storage.md from it. Every other pair of state and event is in `IMPOSSIBLE`, with the
@@ -21,8 +22,9 @@ from raftlog.ready import Ready
 
 
 class PauseState(Enum):
-    """A group is in one of these states while its files are, or are not, being changed. Each value
-    says what the group waits for."""
+    """This tells whether a Raft group runs normally (RUNNING), or is in one of the steps of
+    truncating its files or replacing them by a snapshot. Each value says what the group waits
+    for."""
 
     RUNNING = "nothing: a Ready is written in its pass, and stored when its group commit is durable"
     CUTTING = "the group commit with a truncation; writes to the files queue behind it"
@@ -32,7 +34,8 @@ class PauseState(Enum):
 
 
 class PauseEvent(Enum):
-    """These events start, advance and end the pause of a group. Each value describes its event."""
+    """These events start, advance and end the truncation of a Raft group's files, or their
+    replacement by a snapshot. Each value describes its event."""
 
     CUT_STAGED = "a Ready truncates entries that recovery relies on"
     READ_BEGUN = "the truncation needs data that is not in memory"
@@ -85,8 +88,9 @@ def diagram() -> str:
 
 
 class GroupPause:
-    """Holds one group's pause state and its queued writes. Only `change` and `begin` may set the
-    state."""
+    """Tracks whether one Raft group is waiting for its files to be truncated or replaced by a
+    snapshot, and holds the writes that are queued behind that. Only `change` and `begin` may set
+    the state."""
 
     __slots__ = ("durable", "is_running", "number", "queue", "queues_writes", "state")
 
@@ -94,19 +98,22 @@ class GroupPause:
         self.state = PauseState.RUNNING
         self.is_running = True
         self.queues_writes = False
-        """This is true in CUTTING and READING, when writes to the group's files wait behind a
-        truncation."""
+        """This is true while writes to the group's files are queued behind a truncation, which
+        waits for the write-ahead log's sync or for a read from the disk."""
         self.number = 0
-        """This is the number of the newest Ready that replaces entries. The pause lasts until that
-        Ready is stored."""
+        """This is the number of the newest Ready that truncates the group's files or replaces them
+        by a snapshot, or 0 if none is in progress. The group applies no entries until the Raft core
+        knows that this Ready is durable."""
         self.durable = 0
-        """This is the number of the newest Ready that has become durable during the pause."""
+        """This is the number of the newest Ready that has become durable in the write-ahead log
+        while the group's own files were being truncated or replaced."""
         self.queue: list[tuple[Ready, bool]] = []
-        """These Readies are not yet written to the group's files. Each has a flag that tells
-        whether it must be durable first."""
+        """These Readies wait to be written to the group's files. The flag is true for one that
+        truncates the files, and may do so only once it is durable in the write-ahead log."""
 
     def begin(self, event: PauseEvent, number: int) -> None:
-        """Begin or prolong a pause, because Ready `number` replaces entries."""
+        """Record that Ready `number` truncates the group's files or replaces them by a snapshot.
+        The group applies no entries until that is finished."""
         self.change(event)
         self.number = number
 

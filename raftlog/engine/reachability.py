@@ -46,7 +46,8 @@ class PeerReachability:
         """This hook tells whether a node is draining, which means that it must not become a
         leader."""
         self.heard_until_us = 0
-        """Until this time no other replica can lead a group that is led here; see `hears_all`."""
+        """Until this time, no other replica can have been elected in a group that this node leads,
+        because all peers have answered its heartbeats recently. See `hears_all`."""
         self.called: set[int] = set()
         """These groups are led here, but have sent TimeoutNow, so another replica may take over at
         any moment."""
@@ -55,9 +56,12 @@ class PeerReachability:
         input is read between two heartbeats, so a process that was itself late or stopped does not
         blame its peers."""
         self.alone_after_us = timing.election_min_us - timing.heartbeat_us
-        """After this time without an answer, a peer may follow another leader. A voter votes for no
-        other replica for `election_min_us` after it heard its leader, which may have been up to a
-        heartbeat interval before it last heard the leader's process."""
+        """A peer that has not answered for this long may have voted for another leader.
+
+        It is `election_min_us`, for which a voter stays loyal after hearing its leader, minus one
+        heartbeat interval: the voter may have heard a group's leader that much earlier than the
+        node's last heartbeat.
+        """
         self._unanswered_max = max(1, timing.election_min_us // timing.heartbeat_us // 2)
         self._election_beats = timing.election_max_us // timing.heartbeat_us
         self._me = me
@@ -68,7 +72,8 @@ class PeerReachability:
         return self._statuses.get(node, WELL)
 
     def set_status(self, node: int, status: NodeStatus) -> None:
-        """Record what a node has announced."""
+        """Record the status that `node` has announced: whether it is stopping, or its disk hangs or
+        is full."""
         self.version += status != self.status(node)
         self._statuses[node] = status
 
@@ -156,10 +161,11 @@ class PeerReachability:
         )
 
     def unheard(self, groups: list[Group], now_us: int) -> set[int]:
-        """Return the ids of the groups that may have another leader by now, because
-        `hears_majority` is false.
+        """Return the ids of those `groups` that may have elected another leader by now, because no
+        majority of their voters has heard from this node recently (see `hears_majority`).
 
-        While a peer is down, every read asks this, so groups with the same members share the work.
+        While a peer is down, this is called for every client read, so it computes the result only
+        once for groups with the same members.
         """
         heard: dict[Configuration, bool] = {}
         found: set[int] = set()

@@ -89,8 +89,9 @@ def _exchanged(
     arriving: Collection[ReplicaId],
     ready: list[ReplicaId],
 ) -> list[ReplicaId]:
-    """Return the voters after this step: those that stay, the learners that are ready, and the
-    unwanted voters that are still needed."""
+    """Return the voters of the next configuration in a change towards `wanted`: the current voters
+    that stay, the learners in `ready` that have caught up, and the unwanted voters that must remain
+    until their replacements have caught up too."""
     voters = node.configuration.voters
     staying = [*[voter for voter in voters if voter in wanted], *ready]
     missing = len(arriving) - len(ready)
@@ -118,11 +119,12 @@ class Reconfiguration:
         is_current: Callable[[], bool] = lambda: True,
         is_move: bool = True,
     ) -> None:
-        """`group()` may raise GroupOffline. `on_done` is called when the members are the wanted
-        ones.
+        """`group()` returns the Raft group to reconfigure, and may raise GroupOffline. `on_done` is
+        called when its members are the wanted ones.
 
-        No step is made unless `is_current()` is true, because a node that replays a log wants, one
-        after the other, all members that the group ever had. For `is_move`, see `next_step`.
+        No change is proposed unless `is_current()` confirms that the wanted members are up to date:
+        a node that replays its metadata log goes through all member lists that the group ever had.
+        For `is_move`, see `next_step`.
         """
         self._is_move = is_move
         self._is_current = is_current
@@ -134,8 +136,8 @@ class Reconfiguration:
         self._backoff = Backoff(PAUSE_MIN_US, PAUSE_MAX_US)
         self._timer: Timer | None = None
         self._impossible: Configuration | None = None
-        """This is the last step that was refused as invalid. It is remembered so that it is logged
-        only once."""
+        """This is the last configuration that the Raft core refused as invalid. It is remembered so
+        that the error is logged only once."""
 
     def want(self, voters: Collection[ReplicaId], observers: Collection[ReplicaId] = ()) -> None:
         """Set the wanted voters, and the members without a vote."""

@@ -1,31 +1,33 @@
-"""At each start, offline replicas return if they can prove that they have kept their promises.
+"""Decides at each start whether a replica that was taken offline may return to service, and brings
+it back if so.
 
-A replica promises two things: not to vote twice in a term, and to keep the entries that it has
-acknowledged. An offline replica takes no part, so it promises nothing new. If it comes back with
-its vote and its whole log, the others cannot tell it from one whose machine was down, which Raft
-allows for any length of time. So these are the rules:
+In Raft a replica promises two things: not to vote twice in a term, and to keep the entries that it
+has acknowledged. An offline replica takes no part, so it promises nothing new. If it comes back
+with its vote and its whole log, the others cannot tell it from one whose machine was down, which
+Raft allows for any length of time. So these are the rules:
 
-1. **The vote** is in the write-ahead log, which carries it forward, and is kept by the return. A
-   log that ends in a later term than the vote's does not belong to it.
-2. **The whole log.** The offline record has the last index, and `raftlog.wal.kept_entries` has the
-   entries after the checkpoint. The files must reach the checkpoint, as at any start, and the
-   entries go on from there. If the first of them are gone, the files must have one of the others,
-   with its term: then they have all before it too (log matching). A replica with less could elect a
-   leader that lacks a committed entry, so it stays offline.
-3. **Earlier releases** drop these entries and the last index. What they have recorded is then the
+1. **The vote** stays in the write-ahead log, also when segments are recycled, and the replica
+   returns with it. A log that ends in a later term than the vote's does not belong to it.
+2. **The whole log.** The write-ahead log's record that the replica is offline has its last index,
+   and `raftlog.wal.kept_entries` saves its entries after the checkpoint. The replica's own files
+   must reach the checkpoint, as at any start, and the saved entries go on from there. If the first
+   of those are gone, the files must have one of the others, with its term: then they have all
+   before it too (log matching). A replica with less could elect a leader that lacks a committed
+   entry, so it stays offline.
+3. **Earlier releases** saved neither these entries nor the last index. They recorded only the
    checkpoint, and the rest is in the files alone. Such a replica returns with all that its files
    have, if they reach the checkpoint, nothing at their end is torn or left over, and it did not go
-   offline during a replay, which cuts them. This cannot reveal files that had lost whole entries
-   at their end before the offline record, by a power loss just before the start that made it.
+   offline during a replay, which truncates them. This cannot reveal files that had lost whole
+   entries at their end, by a power loss just before the start that took the replica offline.
 4. **Some never return.** A log that differs from its leader's may do so in entries of the same
-   index and term, which no election or append would notice. One that a forced recovery has retired
-   still has the former voters, and could elect a second leader with them. The offline record's
-   `OfflineCause` tells.
-5. **The fault is gone.** A start reads little, so a replica with rot would return, lead, and go
-   offline again. Unless its files were only out of reach, all of them are read first.
-6. **Durable first.** The proof runs over an overlay, and writes nothing. Then the entries are
-   saved, the files completed and synced, and one group commit puts the replica in service, with a
-   new checkpoint.
+   index and term, which no election or append would notice. A replica that a forced recovery
+   (`quorate cluster recover`) has left out still lists the former voters, and could elect a second
+   leader with them. The recorded `OfflineCause` identifies these cases.
+5. **The fault is gone.** A start reads little, so a replica with bit rot would return, lead, and go
+   offline again. Unless its files were only inaccessible, all of them are read first.
+6. **Durable first.** The checks run on an overlay of the file system, and write nothing. Then the
+   entries are saved, the files completed and synced, and one group commit puts the replica in
+   service, with a new checkpoint.
 """
 
 from __future__ import annotations
@@ -64,7 +66,8 @@ class Reopener(Protocol):
         opened."""
 
     def reopen(self, fs: FileSystem, group: int, known: RecoveredGroup, *, whole: bool) -> GroupLog:
-        """Open the log at its checkpoint, or with `whole` up to its last intact entry."""
+        """Open an offline group's log on `fs`, truncated to its checkpoint. With `whole`, keep
+        everything up to its last intact entry instead."""
 
     def verify(self, log: GroupLog, reason: str) -> None:
         """Read everything in `log` that opening it did not, and raise CorruptLog if any of it is
@@ -72,22 +75,24 @@ class Reopener(Protocol):
 
 
 def is_final(reason: str) -> bool:
-    """Return whether a replica that went offline for `reason` can never return, because it has
-    diverged, was rewound or was retired."""
+    """Return whether a replica that went offline for `reason` can never return to service: its log
+    differs from its leader's, or its group has continued without it after a restore from disk
+    snapshots or a forced recovery."""
     return cause_of(reason) in (OfflineCause.DIVERGED, OfflineCause.RETIRED, OfflineCause.REWOUND)
 
 
 def retired_by(who: str) -> OfflineReason:
-    """Return the offline reason for a replica that `who` has continued without, after a forced
-    recovery."""
+    """Return the reason to record for a replica that must stay offline, because a forced recovery
+    (`quorate cluster recover`) has restarted its group without it. `who` is the subject of the
+    message: the group or node that has continued."""
     return OfflineReason(f"{who} {RETIRED}", OfflineCause.RETIRED)
 
 
 def hold_back(
     recovered: Recovered, reopener: Reopener, known: Mapping[int, RecoveredGroup]
 ) -> dict[int, RecoveredGroup]:
-    """Find the groups among `known` that a replay could not complete, and return their states
-    marked as offline. Nothing is written.
+    """Find the groups among `known` whose logs could not be completely rebuilt by replaying the
+    write-ahead log, and return their recovered states marked as offline. Nothing is written.
 
     Their logs must not be opened, because that truncates them to their checkpoints, and a payload
     that cannot be read now may still be intact.
@@ -111,7 +116,8 @@ def hold_back(
 
 @contextmanager
 def _reading() -> Iterator[None]:
-    """Turn an OSError into CorruptLog or Inaccessible, so that it keeps only this group offline."""
+    """Turn an OSError from reading one group's files into CorruptLog or Inaccessible, so that it
+    keeps only that group offline instead of aborting the start."""
     try:
         yield
     except OSError as error:
@@ -192,7 +198,9 @@ def _check_term(log: GroupLog, known: RecoveredGroup) -> None:
 
 
 def _complete(log: GroupLog, known: RecoveredGroup, tail: WalTail) -> None:
-    """Append the entries that the files lack. Raises CorruptLog unless the log is whole then."""
+    """Append to an offline replica's `log` the entries that it lacks from `tail`, which the
+    write-ahead log has saved for it. Raises CorruptLog if the log may then still lack an entry that
+    the replica has acknowledged."""
     end, start = log.last().index, log.snapshot().position.index
     met = [entry for entry in tail.entries if start <= entry.index <= end][-1:]
     is_matched = bool(met) and log.term(met[0].index) == met[0].term
@@ -217,9 +225,10 @@ def _complete(log: GroupLog, known: RecoveredGroup, tail: WalTail) -> None:
 
 def _check_uncut(fs: FileSystem, opened: FileSystem, path: str, reason: str) -> None:
     """Raise CorruptLog if a replica that an earlier release took offline may have lost entries at
-    the end of its files (rule 3 above).
+    the end of its files. Those releases did not record the log's last index.
 
-    `opened` shows the files as they are after the log was opened.
+    `fs` shows the files as they are, and `opened` shows them after a trial opening of the log,
+    which truncates a torn end.
     """
     if cause_of(reason) is OfflineCause.CUT_BY_REPLAY:
         raise _unproven(

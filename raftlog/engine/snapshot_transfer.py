@@ -184,10 +184,11 @@ class SpooledSnapshot:
         self._writing = False
 
     def must_wait(self, chunk: SnapshotChunk) -> bool:
-        """Return whether `chunk` must be refused for now, because a write is running and too much
-        is buffered, or the chunk ends or starts a snapshot.
+        """Return whether the leader's snapshot `chunk` must be dropped for now, because a
+        background write is running. That applies if too much is already buffered, or the chunk is
+        the last of this snapshot or the first of another.
 
-        The first chunk of another snapshot waits because only one sink at a time may have jobs.
+        Another snapshot has to wait because only one snapshot of a group may be written at a time.
         """
         last_or_first = chunk.done or not chunk.cursor or chunk.meta != self._writer.meta
         return self._writing and (last_or_first or self._waiting_bytes >= WAITING_BYTES_MAX)

@@ -38,30 +38,33 @@ log = get_logger()
 SNAPSHOT_BYTES_MAX = 1024 * 1024 * 1024
 """A snapshot that is received into memory may have at most this size."""
 PAUSE_US = 1_000
-"""After collecting one part of a snapshot, the scheduler leaves the loop this long for other
-work."""
+"""A state machine is serialized for a snapshot one part at a time. After each part, the event loop
+gets this long for other work."""
 BATCH_BYTES = 1024 * 1024
 """A snapshot's parts are written in batches of this size. One batch is collected while another is
 written."""
 LEAD = 4
-"""A large snapshot is collected this many times as fast as commands are applied, because it keeps
-the values that they replace in memory."""
+"""While a large snapshot is being taken, the state is serialized at least this many times as fast
+as new commands are applied, in bytes. Until it is done, the old values that those commands replace
+must stay in memory."""
 HURRY_US = 8_000
-"""A snapshot that falls behind the commands is collected for up to this long at a time. Where that
-is not enough, a `stepwise` machine delays its commands."""
+"""If serializing a snapshot falls behind the commands being applied, it may block the event loop
+for up to this long at a time to catch up. If that is not enough, a `StepwiseMachine` delays its
+commands."""
 LARGE_BYTES = 16 * 1024 * 1024
 GROWTH = 0.5
 """After a snapshot of `LARGE_BYTES` or more, the log must grow by this fraction of the snapshot's
 size before the next one is due."""
 GROWTH_WHILE_SENT = 2.0
 SENT_US = 30_000_000
-"""For this long after a follower got a chunk, `GROWTH_WHILE_SENT` replaces `GROWTH`, because a
-newer snapshot would restart the follower's transfer."""
+"""For this long after a snapshot chunk was sent to a follower, the log must grow further than usual
+before a new snapshot is taken (`GROWTH_WHILE_SENT` instead of `GROWTH`), because a new one would
+restart the follower's transfer."""
 AHEAD_BYTES = 4 * 1024 * 1024
 """A large snapshot is read this far ahead of a follower, on the background thread."""
 ENTRY_BYTES = 1024
-"""Each entry counts as this many bytes in addition to its payload, for the time it takes to replay
-it."""
+"""In deciding whether the log has grown enough for a new snapshot, each entry counts as this many
+bytes in addition to its payload, for the time it takes to replay it."""
 
 
 class _PendingSnapshot:
@@ -78,7 +81,8 @@ class _PendingSnapshot:
         self.batch_bytes = self.collected_bytes = 0
         self.writing = False
         self.stalled = False
-        """The next batch is complete, and waits for the one that is being written."""
+        """This is true while the snapshot's next batch of data is full, and waits for the previous
+        batch to be written to the disk."""
 
 
 class SnapshotScheduler:
@@ -116,7 +120,8 @@ class SnapshotScheduler:
         """This is the reason why the last snapshot failed, or empty if it succeeded."""
 
     def adopt(self, log: SegmentLog) -> None:
-        """Start from the snapshot of `log`, which the state was restored from."""
+        """Use `log` from now on, and take its snapshot as the latest one. The state machine must
+        have been restored from that snapshot."""
         self._log, self._last = log, log.snapshot().position.index
         self._size = log.snapshot_size()
 
@@ -125,7 +130,8 @@ class SnapshotScheduler:
         self._engine, self._group = engine, group
 
     def applied(self, payload_bytes: int) -> None:
-        """Count an entry that was applied."""
+        """Count the payload of an applied entry towards the size at which the next snapshot is
+        due."""
         self._unsaved_bytes += payload_bytes
 
     def update(self, index: int) -> None:
@@ -138,10 +144,10 @@ class SnapshotScheduler:
             self._take(index)
 
     def hasten(self, wanted: int, index: int) -> bool:
-        """Take the next step towards a log that starts at index `wanted` or later, even if no
-        snapshot is due. Return True when no step is left.
+        """Take a snapshot and compact the log early, so that the log starts at index `wanted` or
+        later. `index` is the last applied entry.
 
-        `index` is the last applied entry.
+        The snapshot is written in the background, so call this repeatedly until it returns True.
         """
         if not self._engine.runs(self._group):
             return True
@@ -202,8 +208,8 @@ class SnapshotScheduler:
             self._write(pending)
 
     def _fill(self, pending: _PendingSnapshot) -> None:
-        """Add one part of the snapshot to the batch, or several if the collection is falling behind
-        the applied commands."""
+        """Serialize the next part of the state into the snapshot's write buffer. Serialize several
+        if the snapshot is falling behind the commands that are applied meanwhile."""
         assert pending.parts is not None
         until_us = self._now_us() + HURRY_US
         for part in pending.parts:
@@ -283,8 +289,8 @@ class SnapshotScheduler:
 
     @property
     def lags(self) -> bool:
-        """Return whether commands should wait, because a large snapshot is being collected too
-        slowly to stay ahead of them."""
+        """Return whether applying commands should pause, because a large snapshot is being
+        serialized too slowly: the old values that the commands replace would pile up in memory."""
         pending = self._pending
         if pending is None or pending.parts is None or self._size < LARGE_BYTES:
             return False
@@ -328,5 +334,6 @@ class BufferedSnapshot:
         self._data[cursor : cursor + len(data)] = data
 
     def install(self) -> None:
-        """Durably replace the state and the log."""
+        """Durably replace the state machine's state and its log by the snapshot that was
+        received."""
         self._install(self._meta, bytes(self._data))

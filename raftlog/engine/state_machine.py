@@ -107,8 +107,9 @@ class MachineReplica(AppliedLog, Generic[R]):
         """This hook is called with each command before it is written to this node's log. Set it
         before the replica starts."""
         self.before_snapshot: Callable[[bytes], None] = lambda beginning: None
-        """For a `StepwiseMachine`, this hook is called with the beginning of the leader's snapshot
-        before that is written. Other machines restore a snapshot before it is written."""
+        """This hook is called with the first chunk of a leader's snapshot before it is written to
+        the disk, so that the service can inspect it. It is used only for a `StepwiseMachine`: other
+        state machines load the whole snapshot before it is written."""
         self.offline_reason = ""
         self.log: SegmentLog
         """The replica's log is available once `adopt` has been called."""
@@ -127,8 +128,8 @@ class MachineReplica(AppliedLog, Generic[R]):
         if isinstance(machine, StepwiseMachine):
             self._stepper = Stepper(machine, self._snapshots, self._execute, self._reached)
         self._reported = self.state
-        """This is the leadership that the engine reported last. `state` lags behind it until a new
-        leader has applied all committed entries."""
+        """This is the role, term and leader that the engine reported last. The public `state`
+        differs from it while a new leader has not yet applied all committed entries."""
         self._adopted = False
 
     def adopt(self, log: SegmentLog) -> None:
@@ -248,7 +249,8 @@ class MachineReplica(AppliedLog, Generic[R]):
         return self.group
 
     def _set_on_leadership(self, callback: Callable[[], None]) -> None:
-        """Call back whenever `state` has changed."""
+        """Register `callback` to run whenever this replica's role, term or leader changes. This is
+        the setter of the deprecated `on_leadership`: use `watch_leadership`."""
         former_names.warn("MachineReplica.on_leadership", "MachineReplica.watch_leadership")
         self.watch_leadership(lambda state: callback())
 
@@ -350,15 +352,17 @@ class MachineReplica(AppliedLog, Generic[R]):
         return SpooledSnapshot(reactor, writer, self._install_file, offline, self.before_snapshot)
 
     def _install_file(self, writer: SnapshotWriter) -> None:
-        """Replace the log by the received snapshot, and then load the state from it. Two states
-        would not fit in memory."""
+        """Replace the log by the snapshot that `writer` has received, and then load the state
+        machine from that file. The file comes first because the old and the new state might not
+        both fit in memory."""
         assert self._stepper is not None
         self._snapshots.forget()
         self._snapshots.install(writer.meta, writer)
         self._stepper.installed()
 
     def install(self, meta: SnapshotMeta, data: bytes) -> None:
-        """Replace the state, then the log. The log stays if the machine cannot read `data`."""
+        """Replace the state machine's state, and then its log, by the leader's snapshot `data`. If
+        the state machine cannot read `data`, the log is left as it is."""
         self._snapshots.forget()
         self.machine.restore(data)
         self._snapshots.install(meta, data)

@@ -22,21 +22,23 @@ from raftlog.types import Entry
 
 SLICE_US: Final = 8_000
 SLICE_STEPS = threshold(16, tiny=(1,))
-"""A time slice also ends after this many steps, so that simulations, whose clock stands still, have
-slices too."""
+"""Applying entries yields to the event loop after this many steps, even if `SLICE_US` has not
+passed. Otherwise it would never yield in simulations, whose clock stands still."""
 READ_BYTES = threshold(256 * 1024, tiny=(512,))
 CHUNKS_AHEAD = threshold(8, tiny=(1,))
-"""This many chunks of a snapshot are read ahead, because a step takes the chunks that it needs and
-cannot wait for the disk."""
+"""While a snapshot is being loaded, this many of its chunks are read ahead, because the state
+machine's `step` pulls chunks as it needs them and cannot wait for the disk."""
 
 
 @runtime_checkable
 class StepwiseMachine(Protocol):
-    """A `StateMachine` also implements this interface if its work may take long. Its snapshots are
-    never in memory as a whole."""
+    """A `StateMachine` also implements this interface if applying a command or loading a snapshot
+    may take too long for one iteration of the event loop. That work is then done in short steps,
+    and a snapshot is never in memory as a whole."""
 
     in_steps: bool
-    """The replica sets this to true, and from then on `apply` may leave work unfinished."""
+    """The `MachineReplica` that runs this state machine sets this to true. From then on, `apply`
+    may return before a command is finished, and leave the rest to `step`."""
 
     def step(self) -> bool:
         """Continue, for a millisecond or two, what `apply` or `begin_restore` has left unfinished.
@@ -57,8 +59,9 @@ class Stepper:
         execute: Callable[[Entry], None],
         on_reached: Callable[[int], None],
     ) -> None:
-        """`execute` gives an entry to the machine. `on_reached` gets the applied index, at moments
-        when no work is unfinished."""
+        """`execute(entry)` starts applying an entry to the state machine. `on_reached(index)` is
+        called with the last applied index, but only at moments when no entry or snapshot is half
+        done."""
         self.working = 0
         """This is the index of the entry or snapshot that the machine has not finished, or 0 if
         there is none."""
@@ -80,7 +83,8 @@ class Stepper:
         self._group: Group
 
     def adopt(self, log: SegmentLog) -> Iterator[None]:
-        """Restore the snapshot of `log`, and yield after each step."""
+        """Restore the state machine from the snapshot of `log`. This is a generator, which yields
+        after each short step so that other work can run."""
         self._log = log
         self._applied = self._commit = log.snapshot().position.index
         if self._applied:
@@ -123,8 +127,9 @@ class Stepper:
             self._ahead.append(chunk)
 
     def _has_input(self) -> bool:
-        """Read what the next step needs, and return True. If that has to wait for the disk, return
-        False; `_continue` then runs after the read."""
+        """Read the log entries or snapshot chunks that the state machine needs next, and return
+        True. If they must come from the disk, return False; the work then resumes when that read
+        has finished."""
         try:
             with self._log.nowait():
                 if self.working:

@@ -1,5 +1,5 @@
-"""Schedules the Raft timers of all groups on one timer of the reactor. A hibernating group has
-none."""
+"""Schedules the Raft timers of all groups on one timer of the event loop. An idle group, which
+relies on the heartbeats that the nodes share, has none."""
 
 from __future__ import annotations
 
@@ -24,7 +24,8 @@ class TickSchedule:
         reaches_majority: Callable[[Group], bool],
         timing: Timing,
     ) -> None:
-        """`tick(group, now_us)` handles a deadline."""
+        """`tick(group, now_us)` is called when a group's election or heartbeat deadline has passed.
+        `reaches_majority(group)` tells whether enough voters are reachable to win an election."""
         self._reactor = reactor
         self._tick = tick
         self._campaigns = Campaigns(self._look, reaches_majority, timing)
@@ -57,9 +58,10 @@ class TickSchedule:
         self._campaigns.forget(group, self._reactor.now_us())
 
     def peer_connected(self) -> None:
-        """Resume the groups that waited for a voter to return, each with a new election timeout.
+        """Restart the election timers of the groups that had stopped campaigning because too few
+        voters were reachable. Each gets a new random timeout.
 
-        The same groups are overdue on the other side too, and would split the votes if all
+        The same groups are overdue on the peer that has returned, and would split the votes if all
         campaigned at once.
         """
         now_us = self._reactor.now_us()

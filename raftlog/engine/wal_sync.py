@@ -82,8 +82,8 @@ class WalSync:
         self._average_us = max(self._average_us, 2 * self._inline_below_us)
 
     def write(self, readies: list[tuple[Group, int]], callbacks: list[Callable[[], None]]) -> None:
-        """Write everything staged as one group commit. `begin` and `finish` must follow in the same
-        pass, to sync it."""
+        """Write all pending records to the write-ahead log as one group commit. To sync it, the
+        caller must call `begin` and `finish` in the same iteration of the event loop."""
         is_fast = self._average_us < self._inline_below_us
         used = self._wal.part_used_bytes if is_fast else 0
         number = self._wal.write_round()
@@ -100,8 +100,8 @@ class WalSync:
         )
 
     def begin(self) -> None:
-        """Start a sync of the written group commits on the storage thread, unless one is running or
-        this one is to run on the loop."""
+        """Start syncing the write-ahead log on the storage thread, unless a sync is already
+        running, or `write` has chosen to sync on the event loop (see `finish`)."""
         if self._written and not self._syncing and not self._inline:
             # A sync confirms only what was written before it began. Later group commits collect in
             # `_written` for the next one.
@@ -110,8 +110,9 @@ class WalSync:
             self._reactor.offload(partial(self._timed, self._wal.sync_job()), self._done)
 
     def finish(self) -> None:
-        """Run the sync on the event loop, if `write` has chosen that. Call this after the messages
-        of the pass are sent."""
+        """Sync the write-ahead log on the event loop, if `write` has found the group commit small
+        and the disk fast enough for that. Call this after the pending messages are sent, because it
+        blocks."""
         if not self._inline:
             return
         self._inline = False
