@@ -114,8 +114,9 @@ class _Cancellation:
             self._task.get_loop().call_later(CANCEL_AGAIN_S, self._cancel)
 
     def withdraw(self) -> bool:
-        """Stop cancelling the task, because it has left its block. Return whether the task was
-        cancelled by this object and by nobody else."""
+        """Stop cancelling the asyncio task whose lease was lost, because the task has left the
+        `async with` block that held the lease. Return whether the task was cancelled for that loss,
+        and by nobody else."""
         self._has_left = True
         for _ in range(self._count):
             self._task.uncancel()
@@ -126,8 +127,9 @@ class _Cancellation:
 async def _inside(
     holding: HeldBlock, withdraw: Callable[[], bool] = lambda: False
 ) -> AsyncIterator[Any]:
-    """Enter and leave a block that runs in the store's thread. As on trio, an exception of the
-    program takes precedence over LeaseLost."""
+    """Enter a context manager, such as a lock, that runs in the store's thread, yield its value to
+    asyncio, and exit it afterwards. If the program's own code raises an exception, that one is
+    raised instead of LeaseLost."""
     try:
         yield await asyncio.wrap_future(holding.entered)
     except BaseException as error:

@@ -155,8 +155,8 @@ def _call(
 
 @contextmanager
 def _left(holding: HeldBlock) -> Iterator[None]:
-    """When the `with` statement ends, leave the block in the store's thread, and wait until that is
-    done."""
+    """Wrap the body of a program's `with` statement. When the body ends, exit the corresponding
+    context manager (such as a lock) in the store's thread, and wait until that is done."""
     try:
         yield
     except GeneratorExit:  # garbage collected: this may be any thread, also the store's

@@ -44,9 +44,11 @@ class Alarms:
         member.rpc.serve(OPERATION, _REQUEST, self._serve)
 
     def refusal(self, write: Operation) -> GrpcStatus | None:
-        """Return the error with which a client's alarm refuses the write, or None.
+        """Return the error for a write that is forbidden by an alarm (CORRUPT or NOSPACE) which a
+        client has raised through etcd's API. Return None if the write may proceed.
 
-        A full store refuses writes by itself, so the member's own alarm is not checked here.
+        The NOSPACE alarm of a store that is really full is not checked here, because such a store
+        refuses writes by itself.
         """
         if not self._raised or not isinstance(write, Put | Delete | Txn | Compact | Grant | Revoke):
             return None
@@ -72,7 +74,8 @@ class Alarms:
         on_answer(RpcAnswer(list(map(list, self._carry_out(action, tuple(alarm))))))
 
     def _carry_out(self, action: int, alarm: Alarm) -> list[Alarm]:
-        """Apply the action on this member, and return the alarms that it listed or changed."""
+        """List, raise or disarm alarms on this member alone, as `action` of etcd's AlarmRequest
+        says. Return the alarms that were listed or changed."""
         if action == GET:
             return [each for each in self.present() if alarm[1] in (EVERY_KIND, each[1])]
         if action == DEACTIVATE:

@@ -87,7 +87,9 @@ class EtcdCall(ABC):
         self.need = _ROOT
         """The caller needs this level of access for the call's method."""
         self.contain: Callable[[Exception], bool] = _raise
-        """This is `Boundary.contain`, bound to the method's name. It gets unexpected exceptions."""
+        """This callback reports an unexpected exception of the call, under the name of its gRPC
+        method (`Boundary.contain`). It returns True if the process survives the exception, so that
+        only this call has to fail."""
 
     @abstractmethod
     def send(self, response: Any) -> None:

@@ -11,11 +11,12 @@ _LENGTH_DELIMITED = 2
 
 
 class Large:
-    """This is a protobuf message plus further fields, whose items are produced on demand.
+    """This represents a protobuf message that is too large to build in memory at once. It consists
+    of a small `message`, and further `fields` whose items are produced while they are encoded.
 
-    A field is a name and its items: messages, `Large` ones, or a memoryview for a field of bytes.
-    An item None adds nothing, and lets the encoder pause for other work. The items are iterated
-    several times.
+    Each field is a name and an iterable of items. An item is a message, another `Large`, or a
+    memoryview for a field of bytes. An item None adds nothing, and lets the encoder pause for other
+    work. The iterables must allow several passes.
     """
 
     __slots__ = ("fields", "message", "size")

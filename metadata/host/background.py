@@ -1,5 +1,5 @@
-"""This module runs background tasks beside a `with` block, without wrapping the block's exceptions
-in exception groups as a nursery would."""
+"""This module runs background tasks for as long as the body of an `async with` statement runs.
+Unlike a trio nursery, it does not wrap the body's exceptions in exception groups."""
 
 from __future__ import annotations
 
@@ -20,12 +20,13 @@ class _Background:
         self.begun = trio.Event()
         self.ended = trio.Event()
         self.failure: Exception | None = None
-        """This is the exception of `begin`, unchanged, or the later failure of a task, wrapped in
-        Closed."""
+        """This is the error that ended the background tasks, or None. An exception during their
+        start is kept unchanged, and a later failure of a task is wrapped in Closed."""
         self.nursery: trio.Nursery
         self.scope = trio.CancelScope()
-        """This scope cancels the tasks. It exists before their nursery does, because the block may
-        be cancelled early."""
+        """Cancelling this scope stops the background tasks. It is created before their nursery,
+        because the `async with` statement that owns them may be cancelled before they have
+        started."""
         self.block = trio.CancelScope()
 
     async def run(self) -> None:
@@ -47,7 +48,8 @@ class _Background:
             self.block.cancel()
 
     def failed(self) -> Exception | None:
-        """Return the error to raise in the block if the tasks have stopped first, or None."""
+        """If the background tasks have stopped, return the error that the `async with` statement
+        which depends on them should raise. Return None while they still run."""
         return (self.failure or Closed("the store has ended")) if self.ended.is_set() else None
 
     async def end(self) -> None:

@@ -33,7 +33,8 @@ class _SingleUse:
         return self._inner
 
     def __call__(self, function: Any) -> Any:
-        """Decorate a function, so that each of its calls runs in a new block."""
+        """Use the context manager as a decorator, as `contextlib` allows: each call of `function`
+        then runs inside a fresh instance of it."""
         return self._inner(function)
 
 

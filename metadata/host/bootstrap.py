@@ -58,8 +58,8 @@ from raftlog.types import ReplicaId
 log = get_logger()
 
 FILE_NAME: Final = "founding"
-"""Until the member has a store, this file keeps its directory id, and the addresses for which that
-id was generated."""
+"""This names the file in which a new member keeps the id of its data directory until it has joined
+a store. The file also has the list of members' addresses for which that id was generated."""
 PAUSE_MIN_S: Final = 0.05
 PAUSE_MAX_S: Final = 1.0
 """A new member pauses at most this long between two rounds of introductions."""
@@ -125,7 +125,9 @@ def _directory_id(fs: OsFileSystem, addresses: list[str]) -> bytes:
 
 
 class _NewMember:
-    """This exchanges introductions on behalf of a member that has no store yet."""
+    """This runs the first start of a member that has no store yet. It repeatedly exchanges its
+    address and directory id with the other configured members, until a store exists that it can
+    join."""
 
     def __init__(self, me: New, protection: Protection, listen: tuple[str, int]) -> None:
         self._protection = protection
@@ -135,7 +137,8 @@ class _NewMember:
         self._answers: dict[str, Introduction | str] = {}
         """This has the answers of the current round of introductions, by address."""
         self._heard: set[bytes] = set()
-        """The members with these directory ids have introduced themselves to this one."""
+        """This has the data directory ids of the other new members that have contacted this one
+        during its first start."""
         self._news = trio.Event()
         self._members: dict[int, Guest] = {}
         """This has what the handshake proved about each accepted connection. Only members may use

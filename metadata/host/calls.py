@@ -1,5 +1,6 @@
-"""This module makes the store's callbacks awaitable on trio, with one wake-up per call and no
-cancel scope."""
+"""This module lets trio tasks await the store's callback-based operations, with a timeout. To
+keep calls cheap, it wakes a task only once per call, and creates no trio cancel scope for the
+timeout."""
 
 from __future__ import annotations
 

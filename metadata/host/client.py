@@ -54,13 +54,16 @@ LOOK_S: Final = 1.0
 SILENT_S: Final = 2.0
 """The client leaves a member that does not answer for this long, and connects to another."""
 SHORT_LEASE_S: Final = 10
-"""While the client keeps a lease alive that is shorter than this, LOOK_S and SILENT_S shrink in
-proportion."""
+"""While the client keeps alive a lease with a TTL below this many seconds, it checks its connection
+more often (LOOK_S), and leaves a silent member sooner (SILENT_S). Both times shrink in proportion
+to the TTL."""
 SILENT_FACTOR_MAX: Final = 32
-"""SILENT_S grows by up to this factor. On a slow link, the answer may be stuck behind a large
-request or response, which a reconnect would only repeat."""
+"""The time that the client waits for a silent member before it reconnects (SILENT_S) can grow by up
+to this factor. On a slow link, the answer may be stuck behind a large request or response, which a
+reconnect would only repeat."""
 PARTS_MAX: Final = 8
-"""The client requests at most this many parts of large answers at a time."""
+"""An answer that is too large for one message is fetched in parts. The client has at most this many
+requests for such parts in flight, over all its answers."""
 READS_MAX: Final = 3
 """A read is attempted this many times if connections break during its answer."""
 
@@ -72,7 +75,8 @@ class _Sender:
     def __init__(self, store: RemoteStore) -> None:
         self._store = store
         self._open: dict[tuple[int, int], int] = {}
-        """This counts how often each pending write was sent."""
+        """This maps each unanswered write, identified by its session id and sequence number, to the
+        number of times it was sent."""
 
     def submit(
         self, key: tuple[int, int], write: bytes, on_answer: Callable[[Written, bool], None]
@@ -196,8 +200,8 @@ class RemoteStore(Store):
             self._ttls -= Counter([ttl])
 
     def _haste(self) -> float:
-        """Return a factor of at most 1 that shortens waits, so that another member is reached
-        before the shortest lease is lost."""
+        """Return the factor, at most 1, by which the client shortens its timeouts while it holds
+        short leases. That lets it fail over to another member before its shortest lease expires."""
         return min([SHORT_LEASE_S, *self._ttls]) / SHORT_LEASE_S
 
     def _has_space_for_watch(self) -> bool:
@@ -301,8 +305,9 @@ class RemoteStore(Store):
         return call
 
     async def answer(self, call: AwaitedCall) -> Any:
-        """Wait for the answer to a `question`. After a cancellation or a timeout, the same call can
-        be awaited again."""
+        """Wait for the answer to a request that was sent with `question`, and return it. Raises
+        Unavailable on a timeout. After a cancellation or a timeout, the same call can be awaited
+        again."""
         if not await self._calls.wait(call):
             raise Unavailable(self._late("the request was not sent, or not answered"))
         return call.value
@@ -434,7 +439,8 @@ class _Watch:
         """This is the pending poll for changes. The member sends each change only once, so the
         answer is kept for the next caller if this one is cancelled."""
         self._parts: list[Changes] = []
-        """These parts of the changes have arrived, and are held back until the last part does."""
+        """A member sends a large set of changes in several parts. This buffers the parts that have
+        arrived, so that the watch delivers them only after the last one."""
 
     async def begin(self, after: int) -> None:
         """Start the watch at the connected member, for changes after that revision."""

@@ -156,11 +156,13 @@ class StoreConnections:
         self._run_pass = run_pass
         self.connector = Connector()
         self.patience: dict[str, Patience] = defaultdict(Patience)
-        """This has, for each address, the factor by which `ask_once` stretches its timeouts."""
+        """This has, for each member's address, the factor by which the timeouts of one-off requests
+        (`ask_once`) are lengthened, so that a slow member can still answer."""
         self._streams: dict[int, Stream] = {}
         self._last = 0
         self.rpc: Rpc
-        """The owner must set this before the first connection."""
+        """This RPC endpoint handles the frames that arrive on all connections. Whoever creates the
+        `StoreConnections` must assign it before the first connection opens."""
 
     def __len__(self) -> int:
         return len(self._streams)
@@ -272,8 +274,9 @@ class StoreGuests:
         self.complaints = complaints
 
     async def meet(self, plain: socket.socket, other: Callable[[], None] = lambda: None) -> None:
-        """Serve a connection that was just accepted. If it speaks another protocol than the
-        clients', call `other` and close it."""
+        """Serve a connection that was just accepted, beginning with the TLS handshake if there is
+        one. If its first frame is not that of a store's client, call `other` and close the
+        connection."""
         sock, hello, peer = plain, b"", peer_of(plain)
         try:
             with trio.move_on_after(HELLO_S):
@@ -359,7 +362,8 @@ def guests_of(
     complaints: Complaints,
     protection: Protection,
 ) -> StoreGuests:
-    """Create the server for clients of `member`, with all its operations."""
+    """Create the server that accepts connections from the store's clients, and answers their
+    requests (reads, writes, watches and so on) through `member`."""
     connections = StoreConnections(run_pass, protection)
     rpc = connections.rpc = Rpc(member.reactor, ReplicaId(0, b""), connections.send)
     hash_in_threads(member)

@@ -1,8 +1,9 @@
-"""This module copies a running store into memory, and from there into another running store.
+"""This module copies the data of a running store into memory, and from there into another running
+store.
 
-Unlike an embedded store, the brokers' store cannot be created from a snapshot. So this writes the
-snapshot's keys, leases, users and roles with ordinary requests. The keys get new revisions and
-versions.
+This is how a backup gets into the store inside Kafka brokers, which, unlike an embedded store,
+cannot be created from a snapshot file. The keys, leases, users and roles are written with ordinary
+requests, so the keys get new revisions and versions.
 """
 
 from __future__ import annotations
@@ -150,7 +151,10 @@ async def _accounts(store: Store) -> Mapping[str, StoreAccount]:
 
 
 def _is_copy(present: StoreAccount, saved: StoreAccount) -> bool:
-    """Return whether an existing user is a copy of the saved one. A hash has a random salt, so
-    no other user has the same. A user without a password is whoever has a certificate with that
-    name."""
+    """Return whether a user that exists in the target store was copied from the `saved` user: it
+    has the same password hash, and no further roles.
+
+    Equal hashes prove a copy, because each hash has a random salt. Two users without a password
+    count as the same, because both stand for whoever has a certificate with that name.
+    """
     return present.password == saved.password and {*present.roles} <= {*saved.roles}

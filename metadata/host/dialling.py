@@ -25,8 +25,9 @@ Reached = tuple[Address, socket.socket, dict[str, Any]]
 
 
 class Dialling:
-    """This tries each address once, in order, and keeps the first connection that succeeds. Leaving
-    its `with` statement closes that connection."""
+    """This connects a client to a member of the store. It tries each member's address once, in
+    order, and keeps the first connection that succeeds. Used as a context manager, it closes that
+    connection on exit."""
 
     def __init__(
         self, connections: StoreConnections, addresses: Sequence[Address], patience: int

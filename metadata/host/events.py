@@ -24,7 +24,9 @@ class Events:
     def __init__(
         self, fetch: Fetch, after: int, request_progress: Callable[[], object] = lambda: None
     ) -> None:
-        """`request_progress` makes `fetch` return soon, even without changes."""
+        """Create an iterator over a watch's events after revision `after`. `fetch` waits for the
+        next changes, and `request_progress` makes a pending `fetch` return soon, even without
+        changes."""
         self._request_progress = request_progress
         self._waiting = trio.CancelScope()
         self._has_ended = False

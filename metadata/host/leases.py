@@ -21,8 +21,8 @@ from metadata.store.operations import Grant, Operation, Revoke
 
 DRIFT: Final = 0.01
 NOTICE_S: Final = 0.1
-"""A lease counts as lost this much earlier, because its holder may run in another thread, and needs
-time to notice."""
+"""The holder treats its lease as lost this many seconds before the lease could expire, because the
+holder's code may run in another thread, and needs time to notice the loss."""
 KEEP_ALIVES: Final = 4
 """This many keep-alives are sent per time-to-live. That leaves most of the time for an election."""
 RETRY_S: Final = 0.1
@@ -82,8 +82,9 @@ class Lease:
             raise LeaseLost(self._loss)
 
     def prove(self, since: float) -> None:
-        """Extend the lease's validity, because the members have granted or renewed it after the
-        time `since`. A lease that was lost stays lost."""
+        """Move the lease's local deadline forward after a successful grant or keep-alive. `since`
+        is the time just before that request was sent, from which the TTL is counted. A lease that
+        was lost stays lost."""
         if self.is_held:
             self._until = self._scope.deadline = since + self.ttl * (1 - DRIFT) - NOTICE_S
 
@@ -131,8 +132,8 @@ async def _keep_alive(
 
 
 async def _renew(store: LeaseStore, lease: Lease) -> float | None:
-    """Send one keep-alive. Return the time from which the lease now counts, or None if it
-    failed."""
+    """Send one keep-alive for the lease. Return the time just before it was sent, from which the
+    renewed TTL is counted, or None if the keep-alive failed."""
     since = trio.current_time()
     try:
         await store.keep_alive(lease.id)

@@ -76,8 +76,9 @@ class StorePeers:
     def __init__(
         self, fs: FileSystem, host: RaftHost, address: str, moved: Mapping[str, str] | None = None
     ) -> None:
-        """`address` is where this member was opened, and `moved` is the result of
-        `checked_moves`."""
+        """Load the members' last known addresses from the data directory. `address` is this
+        member's own address, and `moved` maps old addresses to new ones for members that have moved
+        (validated by `checked_moves`)."""
         self._moved = moved or {}
         self._address = normal(address)
         self._changed = Wake()
@@ -94,8 +95,12 @@ class StorePeers:
         self._host.set_peers({node: split(each) for node, each in self._addresses.items()})
 
     def changed(self, members: tuple[ListedMember, ...], last: int) -> None:
-        """Update the addresses of the members with node ids up to `last`. Higher ids are kept,
-        because this member may still be catching up with the entries that added them."""
+        """Update and save the members' addresses after the replicated list of members has changed.
+        `last` is the highest node id that this list has assigned.
+
+        Known addresses of higher node ids are kept, because this member may not have applied the
+        log entries that added those members yet.
+        """
         later = {node: address for node, address in self._addresses.items() if node > last}
         self._set(usable_addresses(members, self._addresses) | later)
         update_addresses(self.fs, self._addresses)

@@ -37,17 +37,19 @@ class Protection:
     )
 
     def __init__(self, secret: str = "") -> None:
-        """Set up protection without TLS. Connections prove `secret` as
-        `raftlog.host.authentication` describes."""
+        """Set up the security settings of a store's connections, without TLS. Both sides of a
+        connection must prove that they know the shared `secret`, with the handshake of
+        `raftlog.host.authentication`."""
         self.secret = self.peer_secret = secret
         self.alternate_secret = self.alternate_peer_secret = ""
-        """The other side may also prove these alternate secrets, while a secret is being
-        rotated."""
+        """While a shared secret is being rotated, the other side of a connection may authenticate
+        with these secrets instead of the main ones. The first is for clients, and the second for
+        members."""
         self.is_member = False
         """This is True if this process connects to others as a member, and not as a client."""
         self.authenticates = False
-        """This is True if this client has a password. Its user then counts instead of the name in
-        its certificate."""
+        """This is True if this client logs in with a user name and password. That user then takes
+        precedence over the name in the client's TLS certificate."""
         self.accepting: TlsContext | None = None
         self.dialling: TlsContext | None = None
         self.required = True
@@ -81,7 +83,9 @@ class Protection:
         return made
 
     def accept_also(self, secret: str, peer_secret: str) -> None:
-        """Set a member's alternate secrets. Raises Misconfigured."""
+        """Set the additional shared secrets that a member accepts while its main ones are being
+        rotated: `secret` from clients, and `peer_secret` from other members. Raises
+        Misconfigured."""
         self.alternate_secret = arguments.text_option("alternate_secret", secret)
         peer_secret = arguments.text_option("alternate_peer_secret", peer_secret)
         is_shared = self.peer_secret == self.secret
@@ -94,15 +98,17 @@ class Protection:
 
     @classmethod
     def of_broker(cls, secret: str, context: TlsContext | None) -> Protection:
-        """Build the protection of a broker's port for the store, which only clients use."""
+        """Build the security settings (shared secret and TLS) for the port on which a Kafka broker
+        serves its key-value store. Only clients connect to that port, never members."""
         made = cls(secret)
         made.accepting, made._names_users, made._members_connect = context, True, False
         return made
 
     @property
     def keeps_clients_out(self) -> bool:
-        """Return whether clients cannot pose as members, because members have a certificate or
-        secret that clients lack, or do not use this port."""
+        """Return whether it is impossible for a client to pose as a member of the store. That is so
+        if members need a certificate or a secret that clients lack, or if members do not use this
+        port at all."""
         encrypts = self.accepting is not None and self.required
         of_clients = {self.secret, self.alternate_secret or self.secret}
         of_members = {self.peer_secret, self.alternate_peer_secret or self.peer_secret}
@@ -167,7 +173,9 @@ class Protection:
         return secured
 
     def admits_member(self, sock: socket.socket, secret: str) -> bool:
-        """Return whether the other side of a connection, which has proved `secret`, is a member."""
+        """Return whether the other side of a connection counts as a member of the store, and not
+        just as a client. `secret` is the shared secret with which it has authenticated. That must
+        be the members' secret, and over TLS it also needs a member's certificate."""
         if not self._members_connect or secret != self.peer_secret:
             return False
         try:

@@ -76,8 +76,9 @@ class Releases:
                 self._under_way.pop(lease, None)
 
     async def was_released(self, lease: Lease) -> bool:
-        """Return whether the holder itself has deleted its lock's key. If such a write is pending,
-        wait for its answer first."""
+        """Return whether the lock that uses this lease was released on purpose, by its holder
+        deleting the lock's key, and so was not lost. If such a deletion is in flight, wait for its
+        answer first."""
         if lease in self._under_way:
             await self._under_way[lease].wait()
         return lease in self._released

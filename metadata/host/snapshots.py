@@ -150,7 +150,8 @@ def _check_empty(fs: FileSystem, name: str) -> None:
 
 
 def _leftovers(fs: FileSystem) -> list[str]:
-    """List the files that an interrupted restore has left, in the order in which to remove them."""
+    """List the files that an interrupted attempt to restore a snapshot has left in the data
+    directory, in the order in which to remove them."""
     if not fs.exists(_DRAFTED) or fs.exists(PROPERTIES):
         return []
     return [name for name in (f"group-{GROUP}", _WAL_MARKER, "wal") if fs.exists(name)]
@@ -159,16 +160,17 @@ def _leftovers(fs: FileSystem) -> list[str]:
 def restore_into(
     fs: FileSystem, name: str, state: bytes, address: str, *, part_bytes: int = WAL_SEGMENT_BYTES
 ) -> None:
-    """Create a member with `state` in the root of `fs`. That may be a mount point, so it cannot be
-    built elsewhere and renamed.
+    """Create the data directory of a new one-member store in the root of `fs`, from the serialized
+    `state`. That root may be a mount point, so the directory cannot be built elsewhere and renamed.
 
-    The properties file is written first, into the folder DRAFT, and moved into place last:
+    To survive a crash, the properties file (the member's identity) is written first, into the
+    folder DRAFT, and moved into place last. Its location tells what any other files are:
 
-    | The properties are | The other files are                                      |
-    |--------------------|----------------------------------------------------------|
-    | nowhere            | not ours, so the restore refuses to touch them           |
-    | in DRAFT           | those of an interrupted restore, and are removed         |
-    | in the root        | complete and durable, so a member may start with them    |
+    | The properties file is | The other files are                                      |
+    |------------------------|----------------------------------------------------------|
+    | nowhere                | somebody else's, so this function refuses to touch them  |
+    | in DRAFT               | those of an interrupted restore, and are removed         |
+    | in the root            | complete and durable, so a member may start with them    |
     """
     _check_empty(fs, name)
     for each in _leftovers(fs):

@@ -45,8 +45,9 @@ class StoreThread:
     event loop."""
 
     def __init__(self, opener: Opener) -> None:
-        """Start the thread, which opens the store. The caller then waits for `opened`, inside
-        `with opening()`."""
+        """Start a thread that opens the store with `opener`, and runs its event loop. The caller
+        should then wait for the future `self.opened` inside `with self.opening()`, so that a signal
+        can interrupt the wait."""
         refuse_green_threads()
         self._opener = opener
         self._process = os.getpid()
@@ -57,7 +58,9 @@ class StoreThread:
         self.store: Store
         self._token: trio.lowlevel.TrioToken | None = None
         self._scope: trio.CancelScope
-        """`stop` cancels this scope, which covers first the opening and then the nursery."""
+        """`stop` cancels this trio scope to end the store's thread. At first the scope covers the
+        opening of the store; once the store is open, it is the scope of the nursery that runs other
+        threads' calls."""
         self._nursery: trio.Nursery
         """This nursery runs the calls of other threads. It is closed before the store is, so that
         leases can still be revoked."""
@@ -93,8 +96,8 @@ class StoreThread:
                 await trio.sleep_forever()
 
     def opening(self) -> AbstractContextManager[None]:
-        """Return a context manager for the wait on `opened`, in which SIGTERM or SIGINT stops the
-        thread."""
+        """Return a context manager to use while waiting for the store to open. Inside it, SIGTERM
+        or SIGINT stops the store's thread, which ends the wait."""
         return on_termination(lambda name: self.stop(f"the process has received {name}"))
 
     @property
@@ -214,16 +217,19 @@ def _task_or_thread() -> object:
 
 
 def _running() -> Future[Any]:
-    """Create a future that cannot be cancelled by a waiter who gives up."""
+    """Create a `concurrent.futures.Future` that is already marked as running, so that a waiter who
+    gives up cannot cancel it."""
     future = Future[Any]()
     future.set_running_or_notify_cancel()
     return future
 
 
 class HeldBlock:
-    """This lets other threads enter and leave an `async with` block of the store.
+    """This lets another thread use one of the store's asynchronous context managers, such as a lock
+    or a lease.
 
-    The block runs in one trio task, which is cancelled if its lease is lost.
+    One trio task in the store's thread enters the context manager, and stays inside until the other
+    thread calls `leave`. That task is cancelled if the lease is lost.
     """
 
     def __init__(
@@ -232,15 +238,17 @@ class HeldBlock:
         block: AbstractAsyncContextManager[Any],
         on_lost: Callable[[], object],
     ) -> None:
-        """`on_lost` is called in the store's thread if the block ends before it is left."""
+        """Start a task in the store's thread that enters the context manager `block`, such as a
+        lock. `on_lost` is called in that thread if the context ends before `leave` is called, for
+        example because its lease is lost."""
         self.entered: Future[Any] = _running()
         self._thread = thread
         self._block = block
         self._on_lost = on_lost
         self._scope = trio.CancelScope()
         self.nursery: trio.Nursery
-        """This nursery runs tasks that are cancelled with the block. It exists once `entered` is
-        done."""
+        """This nursery runs tasks that are cancelled when the held context manager (such as a lock
+        or a watch) exits. It exists once the future `entered` is done."""
         self._left = trio.Event()
         self._ended: Future[None] = thread.start(self._hold)
         self._ended.add_done_callback(self._not_entered)
@@ -258,8 +266,12 @@ class HeldBlock:
             self.entered.set_exception(error)
 
     async def _until_left(self) -> None:
-        """Wait until the block is left or lost. On a loss, notify the holder before the block ends,
-        because its end lets the next holder in."""
+        """Keep holding the lock or lease until the thread that uses it leaves its `with` statement,
+        or until it is lost.
+
+        On a loss, notify that thread and give it up to LEAVE_S to leave, because returning from
+        here releases the lock to the next holder.
+        """
         try:
             await trio.sleep_forever()
         finally:
@@ -302,8 +314,8 @@ class EventReader:
         return int(self.holding.entered.result().revision)
 
     def ask(self) -> Future[Event]:
-        """Return a future for the next event. The same future is returned until `taken` is called,
-        so that no event is lost."""
+        """Return a future for the watch's next event. Repeated calls return the same future until
+        the caller confirms the event with `taken`, so a caller that times out loses no event."""
         if self._asked is None:
             events = self.holding.entered.result()
             self._asked = self._thread.start(events.__anext__, self.holding.nursery)

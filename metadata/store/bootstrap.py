@@ -35,8 +35,8 @@ INTRODUCE: Final = "introduce"
 """A new member introduces itself with this RPC. The argument is a `New`, and the answer an
 `Introduction`."""
 IS_NEEDED: Final = "is_needed"
-"""With this RPC, a member asks another one whether its own directory still belongs to a member, or
-was removed from the store."""
+"""This names the RPC with which a member asks another one whether it has been removed from the
+store. The asking member is identified by the id of its data directory."""
 
 
 class New(NamedTuple):
@@ -98,12 +98,12 @@ INTRODUCTION: Final = Tagged(
 def decide(
     me: New, answers: Mapping[str, Introduction | str], cluster_id: str
 ) -> Bootstrapped | list[str]:
-    """Return the store to join after a round of introductions, or the reasons why there is none
-    yet.
+    """Decide which store the new member `me` joins, after it has asked all other configured
+    addresses whether they have one. Return that store, or a list of reasons why there is none yet.
 
-    `answers` has an item for every other address: an introduction, or the reason why none arrived.
+    `answers` has an item for every other address: its reply, or the reason why none arrived.
     `cluster_id` is used if `me` has to create the store. Raises MemberLost or NotAMember if a store
-    exists without the directory of `me`.
+    exists that does not include the data directory of `me`.
     """
     stores = [answer for answer in answers.values() if type(answer) is Bootstrapped]
     for store in stores:

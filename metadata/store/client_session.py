@@ -66,7 +66,7 @@ class StoreSession:
         """This has the session, number and size of each write that was sent and not answered
         yet."""
         self._bytes = 0
-        """This is the total size of the writes in `_sent`."""
+        """This is the total size in bytes of the writes that were sent and are not answered yet."""
         self._queued: dict[OnResult, tuple[Operation, Actor]] = {}
         """These writes wait for the session to open, or for earlier writes to be answered."""
         self._refused_before: dict[OnResult, tuple[Operation, Actor]] = {}

@@ -48,16 +48,17 @@ class UnrelatedStore(Closed):
 
 
 class MemberLost(StoreError):
-    """The store has a member at this address, but with another data directory. The writes that this
-    member acknowledged are not in the given directory."""
+    """A member was started with an empty or different data directory, while the store already lists
+    a member at its address. It cannot take that member's place, because it lacks the writes that
+    the member has acknowledged."""
 
 
 class Refused(StoreError):
     """The store has refused the request, and nothing was changed."""
 
     def __init__(self, text: str, number: int = 0) -> None:
-        """Keep the message, and a `number` whose meaning depends on the subclass, such as a
-        revision."""
+        """Create the error with its message. `number` is a detail whose meaning depends on the
+        subclass: for example, `Compacted` keeps the oldest readable revision there."""
         super().__init__(text)
         self.number = number
 
@@ -117,7 +118,9 @@ class NotAMember(Refused):
 
 
 class SessionExpired(Refused):
-    """The session of this write has expired, so this attempt was not applied."""
+    """The client's session, by which the store deduplicates retried writes, has expired. This
+    attempt of the write was not applied, but an earlier attempt may have been (see
+    `never_applied`)."""
 
     @property
     def never_applied(self) -> bool:

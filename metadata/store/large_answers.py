@@ -1,8 +1,9 @@
 """This module splits large answers to the store's clients into parts, which the client requests one
 by one.
 
-In place of the result, the client gets `{"number": n, "result": r}`. Within `r`, `{"rows": slot}`
-stands for a list of rows, and `{"row": slot}` for a single row. A part consists of
+In place of the result, the client gets `{"number": n, "result": r}`, where `n` identifies the
+answer. `r` is the result with numbered placeholders for its rows (keys with their values):
+`{"rows": slot}` stands for a list of rows, and `{"row": slot}` for a single row. A part consists of
 `[[slot, row], ...]` and a flag that marks the last part. Rows are not copied before their part is
 sent.
 """
@@ -41,8 +42,11 @@ class LargeAnswers:
         """These clients accept answers in parts. Clients of earlier releases do not."""
 
     def offer(self, client: int, result: Any) -> Any:
-        """Return what to send for the result of a read or a write: the result itself, or an outline
-        whose rows the client fetches with `part`."""
+        """Return what to send to a client for the result of its read or write.
+
+        A small result is sent as it is. In a large one, the keys and values are replaced by
+        placeholders, and the client fetches them with `part`, if it supports that.
+        """
         if client not in self.clients or size([result]) <= WHOLE_BYTES_MAX:
             return _plain(result)
         if len(self._open) >= OPEN_MAX:
@@ -118,7 +122,9 @@ class Assembly:
             self._slots[slot].append(row)
 
     def whole(self, outline: Any) -> Any:
-        """Fill the received rows into the answer's outline. Call this after the last part."""
+        """Rebuild the complete answer, by replacing the placeholders in `outline` (the server's
+        first reply) with the keys and values that have arrived in parts. Call this after the last
+        part."""
         if type(outline) is dict:
             if "row" in outline:
                 return self._slots[outline["row"]][0]

@@ -35,8 +35,9 @@ LISTED_MAX: Final = 10_000
 TIMEOUT_US: Final = 1_000_000
 RETRY_US: Final = 20_000
 LATE_US: Final = 200_000
-"""A timer that fires this late indicates a pause of the process. Keep-alives may then be waiting
-unread, so expiry is postponed."""
+"""If the timer for expiring leases fires more than this many microseconds late, the process was
+probably paused. Expiry is then postponed by the same time, so that keep-alives which arrived during
+the pause are read first."""
 EXPIRED_AT_ONCE_MAX: Final = 1_000
 GONE: Final = -1
 

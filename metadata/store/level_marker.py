@@ -1,9 +1,10 @@
-"""This module marks an embedded store's directory, so that releases which only know feature level 1
-refuse to open it.
+"""This module records in an embedded store's data directory that the store uses a newer format
+(feature level 2), so that old releases, which only know level 1, refuse to open the directory.
 
-Such a release would mistake an entry of a later level for damage, and take the member out of
-service for good. So the marker is durable before an entry or a snapshot of level 2 is written. A
-broker's store needs no marker of its own, because the cluster's feature level covers it.
+Such a release would mistake a log entry of a later level for damage, and take the member out of
+service for good. So the marker is durable before an entry or a snapshot of level 2 is written. The
+store inside a Kafka broker needs no marker of its own, because the cluster's feature level covers
+it.
 """
 
 from __future__ import annotations
@@ -20,10 +21,12 @@ from raftlog.seams import FileSystem
 log = get_logger()
 
 VERSION: Final = UPGRADED_VERSION
-"""A directory has this `format.version` once its store is at the highest feature level."""
+"""This value is written as `format.version` into a data directory's properties file once the store
+uses a feature level above 1, so that older releases refuse to open the directory."""
 _SNAPSHOT_LEVEL: Final = slice(5, 6)
-"""This slice of a snapshot is its feature level. It follows the length of the header and the head
-of a CBOR list."""
+"""This is the position of the byte in an encoded snapshot that holds its feature level (the
+format's version). That byte follows the header's four-byte length and the first byte of a CBOR
+list."""
 
 
 class StoreLevelMarker:
@@ -43,8 +46,9 @@ class StoreLevelMarker:
             self._is_marked = True
 
     def applied(self) -> None:
-        """Mark the directory after a higher feature level was applied, because an earlier release
-        may have left it unmarked."""
+        """Record in the data directory that the store uses a feature level above 1, now that the
+        member has applied an entry of such a level. An earlier release may have written that entry
+        without recording it."""
         try:
             self._use(LEVEL_MIN + 1)
         except (OSError, Misconfigured) as error:  # The next write or start tries again.

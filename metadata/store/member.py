@@ -56,14 +56,16 @@ NEARLY_FULL: Final = 0.9
 """Above this fraction of the quota, the older half of the history is compacted, even if the history
 is within `history_revisions`."""
 HISTORY_MIN: Final = 100
-"""A compaction that halves the history to free memory leaves at least this many revisions, because
-watchers may be slightly behind. HISTORY_SHARE is the exception."""
+"""When memory is short, the history of old key versions is halved only if at least this many
+revisions remain, because watchers may be slightly behind. This minimum does not apply if the
+history takes more than HISTORY_SHARE of the storage quota."""
 HISTORY_SHARE: Final = 0.05
-"""If the history takes more than this fraction of the quota, it is compacted to free memory however
-few revisions it has."""
+"""If old versions of keys take more than this fraction of the storage quota, they are compacted
+when memory is short, even if they span only a few revisions."""
 LATE_BYTES: Final = 8 * 1024 * 1024
-"""The history may exceed the quota by this many further bytes, for writes that arrive while a
-compaction is in progress."""
+"""Old versions of keys may push the store over its quota by HISTORY_SHARE of the quota plus this
+many bytes before writes are refused. This leaves room for writes that arrive while a compaction is
+in progress."""
 SAVE_USERS_US: Final = 1_000_000
 """A snapshot is taken this long after a change of users or roles."""
 
@@ -206,8 +208,12 @@ class StoreMember:
 
     @property
     def full(self) -> bool:
-        """Return whether the quota is used up. The history only counts while it is large and can be
-        compacted, so a compaction that is a little late does not block writes."""
+        """Return whether the store's storage quota is used up.
+
+        That is the case if the live data alone exceeds the quota. Old versions of keys only make
+        the store full if they push it far over the quota and can still be compacted, so a
+        compaction that is a little late does not block writes.
+        """
         keys, quota = self.machine.keys, self.limits.quota_bytes
         if keys.bytes_used <= quota:
             return False
@@ -298,14 +304,15 @@ class StoreMember:
                 self._compacting = revision
 
     def _forgettable(self, compacted: int, compacting: int) -> int:
-        """Return the revision up to which the history should be compacted, or 0 for no compaction.
+        """Return the revision up to which old versions of keys (the history) should be compacted
+        now, or 0 for no compaction. The first row that matches decides:
 
-        | Condition                                      | What is compacted             |
-        |------------------------------------------------|-------------------------------|
-        | the history is well above `history_revisions`  | all beyond that limit         |
-        | an earlier compaction is not applied yet       | nothing                       |
-        | the history is large, and the quota exceeded   | all but its newest eighth     |
-        | the history is large, and the quota nearly hit | its older half                |
+        | Condition                                              | What is compacted         |
+        |--------------------------------------------------------|---------------------------|
+        | the history is well above `history_revisions`          | all beyond that limit     |
+        | an earlier compaction is not applied yet               | nothing                   |
+        | the history is large, and the storage quota exceeded   | all but its newest eighth |
+        | the history is large, and the storage quota nearly hit | its older half            |
         """
         keys, kept = self.machine.keys, self.limits.history_revisions
         if keys.revision - compacting > kept + min(kept // 10, COMPACT_AFTER):

@@ -63,8 +63,11 @@ class StoreMembership:
         *,
         fixed: bool = False,
     ) -> None:
-        """`hears` returns whether a replica's process is connected to this one. With `fixed`, the
-        store keeps no list of members, and its Raft group is configured from outside."""
+        """Set up the tracking of the store's members for the member `me`.
+
+        `hears` returns whether a replica's process is connected to this one. With `fixed`, the
+        store keeps no list of members, and its Raft group is configured from outside.
+        """
         self._replica = replica
         self._machine = machine
         self._writes = writes
@@ -81,8 +84,8 @@ class StoreMembership:
         )
         self._seen: tuple[tuple[ListedMember, ...], Configuration, bool] = ((), EMPTY, False)
         self._voters: tuple[ReplicaId, ...] = ()
-        """These are the voters after the last completed reconfiguration. One that is in progress
-        may still need all of them."""
+        """These are the Raft voters after the last completed reconfiguration. A reconfiguration
+        that is still in progress may need all of these voters to commit."""
         self._present: tuple[ListedMember, ...] = initial_voters
         """This has the listed members, and removed members that are still voters."""
         self.on_present: Callable[[tuple[ListedMember, ...], int], None] = lambda present, last: (
@@ -90,7 +93,8 @@ class StoreMembership:
         )
         """This is called with the members to connect to, and the last node id that was assigned."""
         self.on_doubt: Callable[[], None] = lambda: None
-        """This is called when `in_doubt` may have become true."""
+        """This callback is called when this member may have been removed from the store (see
+        `in_doubt`), so that it can ask the other members whether it was."""
         self.address_of: Callable[[int], str] = lambda node: ""
         """This returns the address of a node, in a store that keeps no list of members."""
         replica.watch_leadership(lambda state: self._leadership())
@@ -114,7 +118,8 @@ class StoreMembership:
             self._writes.propose(encode_write(0, number, 0, FoundMembers(self._initial_voters)))
 
     def applied(self) -> None:
-        """Check for changes of the list or of the voters, after entries were applied."""
+        """After log entries were applied, check whether the replicated list of members or the Raft
+        voters have changed. If so, update the connections and the wanted Raft configuration."""
         if not self._machine.members.listed:
             self._leadership()
             return
@@ -170,8 +175,8 @@ class StoreMembership:
         return Bootstrapped(cluster_id, self._initial_voters, self.listed)
 
     def needs(self, directory: bytes) -> bool:
-        """Return whether the directory belongs to a member, or to a removed one that is still in
-        the Raft group."""
+        """Return whether the store still needs the data directory with this id: it belongs to a
+        listed member, or to a removed member that has not left the Raft group yet."""
         members = members_of(self._configuration())
         directories = {member.directory for member in members}
         return directory in directories | {member.directory for member in self.listed}

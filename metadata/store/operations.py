@@ -184,8 +184,8 @@ class UpdateMember(NamedTuple):
 
 
 class CallObjects(NamedTuple):
-    """This operation calls methods of replicated objects, in order. `machine.ReplicatedObjects`
-    runs them."""
+    """This operation calls methods, in order, on an application's replicated Python objects, as
+    PySyncObj does. Every member runs the calls through `machine.ReplicatedObjects`."""
 
     calls: Sequence[Sequence[Any]]
     """Each call is the name of a method, and its encoded arguments."""
@@ -439,8 +439,8 @@ def _covered(keys: list[bytes], delete: Delete) -> int:
 
 
 def shown(key: bytes) -> str:
-    """Format a key for an error message. Long keys are truncated, because sessions keep the answers
-    in memory."""
+    """Format a key for an error message. Long keys are truncated, because the store keeps a write's
+    error in memory in case the client retries."""
     return repr(key) if len(key) <= SHOWN_BYTES_MAX else f"{key[:SHOWN_BYTES_MAX]!r}..."
 
 
@@ -449,11 +449,13 @@ def shown(key: bytes) -> str:
 
 @dataclass(frozen=True, slots=True)
 class _Address:
-    """This schema validates a member's address, which must be in the canonical form of `normal`."""
+    """This schema validates a member's address, which must be `host:port` in its canonical spelling
+    (as the function `normal` returns it)."""
 
     is_new: bool = False
-    """This is set for an address that enters the list of members now, and makes the check stricter.
-    Earlier releases accepted any text as an IPv6 address."""
+    """If this is True, the address is being added to the list of members, and a host with a colon
+    must be a real IPv6 address. Other addresses are exempt, because earlier releases accepted any
+    text there."""
 
     def unpack(self, raw: object) -> str:
         if type(raw) is not str or not is_address(raw) or normal(raw) != raw:

@@ -48,8 +48,12 @@ class PendingRequests:
         return len(self._requests) >= WAITING_MAX or self._bytes >= WAITING_BYTES_MAX
 
     def exceeds(self, count: int, size: int) -> bool:
-        """Return whether the pending requests have reached this count or size. This replaces `full`
-        for writes that wait in a session instead of a connection's buffer."""
+        """Return whether at least `count` requests, or `size` bytes of requests, are pending.
+
+        Callers use this instead of `full`, with limits of their own, when their writes queue in the
+        member's own client session and so need not fit into the buffer of the connection to the
+        leader.
+        """
         return len(self._requests) >= count or self._bytes >= size
 
     def add(

@@ -28,8 +28,8 @@ POSITION: Final = "store_position"
 RETRY_US: Final = 20_000
 TIMEOUT_US: Final = 1_000_000
 UNWRITTEN_BYTES_MAX: Final = 64 * 1024
-"""A starting member reads at most this much of its log to see whether the store has data. A longer
-log is assumed to have some."""
+"""A starting member reads at most this many bytes of its Raft log to find out whether anything was
+ever written to the store. If the log is longer, the member assumes so."""
 
 Told = Callable[[], None]
 
@@ -55,8 +55,9 @@ class Reads:
         has been read."""
         self._confirming = False
         self._unconfirmed: list[Callable[[bool], None]] = []
-        """On the leader, these requests for confirmation arrived during the current round, and wait
-        for the next one."""
+        """On the leader, these callbacks of linearizable reads wait for the next ReadIndex round,
+        in which a majority confirms the leadership. They arrived while a round was already in
+        progress."""
         replica.watch_leadership(lambda state: self._ask_soon())
         rpc.serve(POSITION, ANYTHING, self._serve)
 

@@ -87,7 +87,8 @@ WAIT_US: Final = 30_000_000
 """A client's request waits at most this long for a majority."""
 ANSWER_BYTES_MAX: Final = 4 * 1024 * 1024
 ROWS_MAX: Final = 10_000
-"""ROWS_MAX and ANSWER_BYTES_MAX limit an answer to a client that cannot take it in parts."""
+"""A read returns at most this many keys, and about ANSWER_BYTES_MAX bytes, to a client that does
+not support fetching a large answer in several parts."""
 SLICE_US: Final = 2_000
 STATUS_FIELDS_MIN: Final = 9
 NEEDS: Final = {
@@ -118,7 +119,8 @@ class _Watch:
         self.watcher: Watcher
         self.has_news = False
         self.parts: Iterator[tuple[list[Any], bool]] | None = None
-        """These parts of the last changes remain to be sent in answer to the next polls."""
+        """When a watch's changes are too large for one answer, this holds the parts that were not
+        sent yet. Each further long poll of the client gets one part."""
         self.poll: OnAnswer | None = None
         self.timer: Timer | None = None
 
@@ -271,8 +273,9 @@ class StoreService:
             )
 
     def _defer(self, sender: ReplicaId, retry: Callable[[], None]) -> bool:
-        """Call `retry` after the log has been searched for changes of users, if the client is still
-        connected then. Return False if there is no search to wait for."""
+        """Postpone a client's request while this restarted member searches its log for unapplied
+        changes of users or roles. `retry` is called afterwards, if the client is still connected.
+        Return False if there is no search to wait for."""
         return self._member.unapplied_users.defer(
             self._contained(sender.node, lambda: retry() if sender.node in self._guests else None)
         )
@@ -344,8 +347,12 @@ class StoreService:
     # --- members
 
     def _introduce(self, sender: ReplicaId, newcomer: Introduction, on_answer: OnAnswer) -> None:
-        """Answer a new member with the list of members. If it was added and is starting for the
-        first time, record its directory first."""
+        """Answer the first request of a new member, which has no store yet, with the store's list
+        of members.
+
+        If an operator has added the newcomer's address and this is its first start, first record
+        the id of its data directory in that list.
+        """
         self._guests[sender.node].check_member()
         if type(newcomer) is not New:
             raise PeerFault("a member that has a store sent an introduction without one")
@@ -497,8 +504,9 @@ class StoreService:
     # --- users
 
     def _authenticate(self, sender: ReplicaId, arguments: Any, on_answer: OnAnswer) -> None:
-        """Check a client's password. With a leader, first catch up with changes of passwords;
-        without one, use the passwords that this member knows."""
+        """Handle a client's login by checking its password. If this member knows a leader, it first
+        catches up with the log, which may have changed the password. Otherwise it uses the
+        passwords that it has."""
         match arguments:  # it has no schema, whose errors would be logged
             case [str(name), bytes(password)] if len(name) <= NAME.high:
                 attempt = partial(

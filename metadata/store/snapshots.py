@@ -69,19 +69,22 @@ def read(file: bytes) -> StoreMachine:
 
 
 def first_revision(saved: int, wall_ms: int) -> int:
-    """Return the first revision of a store that has lost everything after revision `saved`.
+    """Return the revision at which a store starts when it is restored from a backup taken at
+    revision `saved`.
 
-    It must exceed all revisions of the lost store, and of earlier restores of the same snapshot,
-    which the snapshot cannot know. So it is the wall clock in microseconds, which no store's
-    revision overtakes, and which is exact as a float until the year 2255. If the clock is behind
-    `saved`, then this clock or an earlier one was wrong, and the result is `saved + GAP`.
+    That revision must exceed all that the original store has reached after the backup, and all that
+    earlier restores of the same backup have reached. Those are unknown. So the result is the wall
+    clock in microseconds, which no store's revision overtakes, and which is exact as a float until
+    the year 2255. If the clock is behind `saved`, then this clock or an earlier one was wrong, and
+    the result is `saved + GAP`.
     """
     now_us = wall_ms * 1000
     return now_us if now_us > saved else saved + GAP
 
 
 def is_successor(cluster_id: str) -> bool:
-    """Return whether a restore or a forced recovery has created the store with this id."""
+    """Return whether the store with this id continues an earlier store: it was restored from a
+    backup, or recovered by force after the loss of a majority."""
     return cluster_id.startswith((RESTORED, RECOVERED))
 
 
@@ -102,8 +105,8 @@ def successor(saved: StoreMachine, wall_ms: int = 0) -> StoreMachine:
 
 
 def _cut(parts: Iterator[bytes]) -> Iterator[bytes]:
-    """Yield the same bytes in pieces that fit into a frame. A part with a single item may have any
-    size."""
+    """Split the parts of a snapshot into pieces that each fit into one RPC message. This is needed
+    because a part that holds a single large item can exceed the limit."""
     for part in parts:
         for start in range(0, len(part), PART_BYTES_MAX):
             yield part[start : start + PART_BYTES_MAX]

@@ -38,10 +38,11 @@ _FRAME: Final = Struct(">BI")
 
 
 def parts_of_log(log: SegmentLog, checked: int | None = None) -> Iterator[bytes]:
-    """Return the parts of a stale snapshot of the log, up to its current end.
+    """Return a member's Raft snapshot and all later log entries as a stream of bytes, in parts.
+    This is a stale snapshot: a backup that no majority has confirmed.
 
     Raises CannotSave, also during the iteration if the log is truncated or compacted between two
-    parts. If `checked` is given, the caller's permissions were checked as of that index, and a
+    parts. If `checked` is given, the caller's permissions were checked as of that log index, and a
     later entry that changes users or roles raises CannotSave too.
     """
     start, last = log.snapshot().position, log.last()
@@ -81,8 +82,9 @@ def _change_permissions(entries: Iterable[Entry]) -> bool:
 
 
 def refused_parts() -> Iterator[bytes]:
-    """Return parts whose first one raises CannotSave, for a caller whose permissions may be
-    outdated."""
+    """Refuse a snapshot download, by returning an iterator that raises CannotSave when it is first
+    read. This is for a client whose permissions cannot be checked, because the member's log has
+    unapplied changes of users."""
     yield from ()  # clients report the error of a part, but retry a snapshot that does not begin
     raise CannotSave(
         "this member's log has changes of users that it cannot apply without a majority: stop "
@@ -107,9 +109,11 @@ def parts_of_replica(replica: MachineReplica[None]) -> Iterator[bytes]:
 
 
 def complete_state(replica: MachineReplica[None]) -> Iterator[StoreMachine | None]:
-    """Yield None for each step of work, and finally the state after the replica's whole log.
+    """Compute the store's state with all entries of the replica's log applied, including
+    uncommitted ones. Yield None after each step of work, and finally the state machine.
 
-    That state is a copy, unless the replica has already applied all entries. Raises CannotSave.
+    That state machine is a copy, unless the replica has already applied all entries. Raises
+    CannotSave.
     """
     parts, machine = parts_of_replica(replica), replica.machine
     if replica.busy or replica.applied < replica.log.last().index:
@@ -132,8 +136,8 @@ def replayed(content: bytes) -> StoreMachine:
 
 
 def unframed(content: bytes | bytearray) -> tuple[bytes | None, list[bytes]]:
-    """Split a stale snapshot into the log's own snapshot (or None) and the payloads of its entries.
-    Raises ValueError."""
+    """Split a stale snapshot (a backup that is a copy of one member's log) into the Raft snapshot
+    at the log's start, or None, and the payloads of the later entries. Raises ValueError."""
     chunks, entries = list[bytes](), list[bytes]()
     for kind, body in _frames([memoryview(content)[len(STALE) :]]):
         (chunks if kind == _CHUNK else entries).append(body)

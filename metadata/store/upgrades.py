@@ -36,7 +36,8 @@ RETRY_US: Final = 100_000
 
 
 class Support(NamedTuple):
-    """This is the highest feature level that the members support."""
+    """This is the result of asking all members which feature levels (versions of the log's format)
+    they support: the highest level that all of them do, and why it is not higher."""
 
     level: int
     obstacle: str = ""
@@ -108,11 +109,12 @@ class Upgrades:
             self.on_raised()
 
     def reach(self, level: int, on_done: Callable[[str], None], wanted: Callable[[], bool]) -> None:
-        """Call `on_done` with "" once this member has applied the feature level, or with the reason
-        why the store cannot reach it.
+        """Get the store upgraded to the feature level (format version) `level`. Call `on_done` with
+        "" once this member has applied that level, or with the reason why the upgrade is
+        impossible.
 
-        Without a leader, this keeps trying while `wanted()` is true. A lower level on this member
-        is no reason to refuse, because the member may lag, or the store may be new.
+        Without a leader, this keeps trying while `wanted()` is true. Only the leader can refuse:
+        this member's own level may be lower just because it lags, or because the store is new.
         """
 
         def answered(answer: RpcAnswer) -> None:

@@ -133,8 +133,9 @@ class Status(NamedTuple):
     """Keys, values, their history, and leases count this many bytes towards the quota."""
     quota_bytes: int
     age_ms: int | None
-    """This member has applied all writes that were acknowledged longer ago than this. It is None
-    until the leader has confirmed a read for this member."""
+    """This bounds how stale the member's data is: it has applied every write that was acknowledged
+    more than this many milliseconds ago. It is None until the leader has confirmed a read for this
+    member."""
     feature_level: int = 1
     """This level says which formats the members may use. It rises once all of them support a higher
     one."""

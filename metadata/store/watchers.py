@@ -23,18 +23,21 @@ from metadata.store.state.results import Change, ChangeList
 from metadata.store.state.rows import MODIFIED
 
 VERSIONS_AT_ONCE_MAX: Final = 1_000
-"""One `take` reads no further revision after this many versions, whether or not they are in the
-watcher's range."""
+"""One call of `Watcher.take` stops at the end of a revision once it has scanned this many key
+versions, counting those outside the watched range too."""
 SCANNED_MAX: Final = 4_000
-"""If more versions than this are applied at once, all watchers are woken to look for themselves,
-instead of being matched with each key."""
+"""If one batch of log entries writes more key versions than this, the member does not match each
+key against the watchers. It wakes all watchers, and each scans the new revisions for its own
+range."""
 BYTES_AT_ONCE_MAX: Final = 1024 * 1024
 REPORTS: Final = 4
-"""An idle watcher reports its progress this many times within the length of the history."""
+"""A watcher without events reports its progress every `history_revisions / REPORTS` revisions, so
+that the revision from which its client would resume is not compacted."""
 REPORTS_AT_ONCE_MAX: Final = 1_000
 SKIPPED_MAX: Final = 100_000_000
-"""A watcher may skip at most this many compacted revisions. A restore skips far more, so watches of
-the old store fail, as they must."""
+"""A lagging watcher whose keys have not changed may jump over at most this many compacted
+revisions. Restoring a backup raises the revision by far more, so watches from before the restore
+fail, as they must."""
 
 
 class Changes(NamedTuple):
@@ -228,11 +231,12 @@ class StoreWatchers:
         return max(watcher.next - 1, 0 if watcher in self._woken else self._told)
 
     def skip_compacted(self, watcher: Watcher) -> bool:
-        """Move a watcher past the compacted history if it has certainly missed nothing, and return
-        whether that was done. Call this after `take` has raised Compacted.
+        """Let a watcher whose next revision was compacted continue at the oldest readable revision,
+        if none of its keys can have changed in between. Return whether the watcher was moved. Call
+        this after `take` has raised Compacted.
 
-        Nothing is skipped if the history is shorter than its limit, because a client that compacts
-        expects the error.
+        The watcher is not moved if fewer revisions are left than automatic compaction keeps. A
+        client has then requested the compaction, and expects the error.
         """
         keys, first, span = self._machine.keys, watcher.next, (watcher.key, watcher.end)
         if keys.revision - keys.compacted < self._kept or keys.compacted - first > SKIPPED_MAX:

@@ -45,8 +45,9 @@ BATCH_BYTES_MAX: Final = 1024 * 1024
 own."""
 CROWDED_WRITES: Final = 16
 CROWDED_US: Final = 10_000
-"""While the leader has CROWDED_WRITES uncommitted writes, further writes wait for their commit, or
-up to this long. They then share one entry and its syncs, which cost far more than a write."""
+"""The leader delays new writes by up to this many microseconds to batch them, while CROWDED_WRITES
+earlier writes are still uncommitted. The delayed writes then share one log entry and its fsyncs,
+which cost far more than a write."""
 RETRY_US: Final = 20_000
 FORWARD_TIMEOUT_US: Final = 2_000_000
 TAKEN_US: Final = 100_000
@@ -59,9 +60,10 @@ Key = tuple[int, int]
 OnAnswer = Callable[[Answer, bool], None]
 """This callback gets a write's answer, and whether the write was sent more than once."""
 OnTaken = Callable[[bool], None]
-"""This callback gets False if the leader cannot propose the writes, and True whenever the proposal
-of an entry that may contain some of them is over. The writes' answers only appear when they are
-applied."""
+"""This callback tells the sender of some writes whether the leader has accepted them. It gets
+False if the leader cannot propose them. It gets True each time a Raft proposal that may contain
+some of them has finished, successfully or not. The writes' results only become known when they
+are applied."""
 
 
 class _PendingWrite:
@@ -122,11 +124,12 @@ class _Proposals:
         return True
 
     def _skip_if_restored(self) -> None:
-        """Skip to a higher revision if the log was restored from volume snapshots, which shows as a
-        jump in the term.
+        """As the leader, propose a jump to a much higher revision if the members' disks were
+        restored from volume snapshots. Such a restore is recognized by a large jump in the Raft
+        term.
 
-        Such a restore has lost the latest revisions, and they must not be used again. So this comes
-        before all writes of a leader's term.
+        The restored disks lack the latest revisions, whose numbers clients may have seen, and which
+        must not be used again. So this check comes before all writes of a leader's term.
         """
         state, machine = self._replica.state, self._machine
         last_term = max(machine.term, self._replica.log.snapshot().position.term)
@@ -182,8 +185,12 @@ class Writes:
         return len(self._waiting)
 
     def skip_after_restore(self) -> None:
-        """From now on, skip to a higher revision if the log was restored from volume snapshots. All
-        members must be able to read the entries of `encode_skip`."""
+        """Enable the protection against reused revisions: from now on, a leader that finds its disk
+        restored from a volume snapshot makes the store jump to a much higher revision.
+
+        Call this only once all members run a release that can read the log entry for that jump
+        (`encode_skip`).
+        """
         self._proposals.skips_after_restore = True
 
     def submit(self, key: Key, write: bytes, on_answer: OnAnswer) -> None:
@@ -197,8 +204,9 @@ class Writes:
         self._send_soon()
 
     def _hold(self, key: Key, held: _PendingWrite, level: int) -> None:
-        """Submit the write once the store has the feature level, or refuse it if that level cannot
-        be reached."""
+        """Hold back a write that needs a newer log format until the store has been upgraded to
+        the feature level `level`, and then submit it. Refuse the write if that upgrade is
+        impossible."""
 
         def reached(obstacle: str) -> None:
             del self._held[key]
@@ -227,8 +235,12 @@ class Writes:
             asked.on_answer(answer, asked.sent > 1)
 
     def _find_answers(self) -> None:
-        """After a snapshot was installed, look for the answers to pending writes in its sessions.
-        Large answers are not kept there, so those writes are sent again, and refused."""
+        """After a Raft snapshot was installed, complete the pending writes that it already
+        includes, with the answers that it keeps for deduplicating retries. Send all other pending
+        writes again.
+
+        Large answers are not kept in snapshots, so the retry of such a write is refused.
+        """
         for session, number in list(self._waiting):
             answer = self._machine.sessions.answer(session, number)
             if answer is not None:
@@ -307,15 +319,17 @@ class Writes:
 
 
 class _Receipt:
-    """This replies once to a batch of forwarded writes: when its proposal is over, or after
-    TAKEN_US."""
+    """This is the leader's acknowledgement of a batch of writes that another member has forwarded.
+    It is sent once: when the batch's Raft proposal has finished, or after TAKEN_US if that is
+    earlier."""
 
     def __init__(self, reactor: Reactor, on_reply: OnReply) -> None:
         self._on_reply = on_reply
         self._timer: Timer | None = reactor.call_at(reactor.now_us() + TAKEN_US, self.send)
 
     def send(self, taken: bool = True) -> None:
-        """Send the reply, unless it was already sent."""
+        """Tell the member that forwarded the writes whether the leader has accepted them (`taken`),
+        unless that reply was already sent."""
         if self._timer is not None:
             self._timer.cancel()
             self._timer = None

@@ -83,10 +83,11 @@ class GatewayConnection:
         close: Callable[[], None],
         probes: Mapping[str, Probe] | None = None,
     ) -> None:
-        """`methods` are from `routes_of`. `pages` and `probes` answer GET requests, by path.
+        """Set up one client's HTTP connection to etcd's JSON gateway. `methods` maps HTTP paths to
+        the API's methods (see `routes_of`). `pages` and `probes` answer GET requests, by path.
 
-        `close` may drop what was written and not sent: it is called when everything was sent, or
-        when the client exceeds a limit.
+        `close` closes the socket, and may drop unsent output: it is only called when everything was
+        sent, or when the client exceeds a limit.
         """
         self._methods = methods
         self._pages = pages

@@ -24,7 +24,8 @@ from metadata.etcd.pieces import Large
 VALUES_MAX: Final = 10_000
 """A body may have at most this many JSON values, since each costs far more than its bytes."""
 DIGITS_MAX: Final = 20
-"""An integer may be as long as one of 64 bits. Python is slow to parse much longer ones."""
+"""An integer in a JSON request may have at most this many characters, which is enough for 64 bits.
+Python is slow to parse much longer ones."""
 DEPTH_MAX: Final = 100
 """Messages in a request may nest this deeply; protobuf's own parser has the same limit."""
 _STRINGS: Final = (

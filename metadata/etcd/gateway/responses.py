@@ -1,4 +1,5 @@
-"""This module writes a connection's HTTP responses, with one write for each pass of the loop."""
+"""This module writes the HTTP responses of one connection to the JSON gateway. Output is collected,
+and written to the socket once per iteration of the event loop."""
 
 from __future__ import annotations
 
@@ -46,7 +47,8 @@ class ResponseWriter:
         self.request: Request | None = None
         """The next response answers this request."""
         self.missing_bytes = 0
-        """This counts the bytes that `announce` promised and `pieces` has not written yet."""
+        """This is the number of bytes that are still to be written of the current HTTP chunk, whose
+        size was sent in advance by `announce`."""
         self._after: list[bytes] = []
 
     def expect(self, request: Request) -> None:

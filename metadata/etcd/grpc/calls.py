@@ -297,8 +297,11 @@ class GrpcCall(EtcdCall):
             self._output.wait(self, _PREFIX.pack(0, size))
 
     def send_pieces(self, pieces: list[Buffer]) -> None:
-        """Queue more of the announced response, with credit for the window updates it will
-        cause."""
+        """Queue the next pieces of the large response that `announce` began.
+
+        The client will answer this data with WINDOW_UPDATE frames. So the connection's budget
+        against floods of frames is raised, to keep those from counting as a flood.
+        """
         if not self.ended:
             self._calls.credit.left += CREDIT_PER_CALL * (
                 1 + sum(map(len, pieces)) // FRAME_BYTES_MAX

@@ -40,7 +40,8 @@ handled at once."""
 CONTINUATIONS_MAX: Final = 8
 """A header block may have at most this many CONTINUATION frames."""
 SMALL_BYTES: Final = 256
-"""A smaller DATA frame costs flood credit (see `credit`), unless it ends its stream."""
+"""A DATA frame with fewer bytes than this is charged to the connection's budget against floods of
+frames (see `credit`), unless it ends its stream."""
 
 _FIRST_BYTES: Final = len(PREFACE) + HEAD_BYTES
 _SETTINGS: Final = frames.settings(

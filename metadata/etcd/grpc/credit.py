@@ -13,7 +13,8 @@ from typing import Final
 from metadata.etcd.grpc.frames import Http2ErrorCode, Http2ProtocolError
 
 CREDIT_MAX: Final = 10_000
-"""A connection starts with this much credit, so a client can cancel as many calls at once."""
+"""Each connection starts with this budget (credit) for HTTP/2 frames that do no useful work, such
+as pings and resets. So a client can cancel this many calls at once without being disconnected."""
 CREDIT_PER_CALL: Final = 4
 CREDIT_PER_READ: Final = 16
 
@@ -27,11 +28,14 @@ class Credit:
         self.left = CREDIT_MAX
 
     def begin_read(self) -> None:
-        """Add the credit for one read of the socket, up to CREDIT_MAX."""
+        """Refill the connection's budget for unproductive HTTP/2 frames a little, up to CREDIT_MAX.
+        This is called once for each read from the socket."""
         self.left = min(self.left + CREDIT_PER_READ, CREDIT_MAX)
 
     def spend(self, amount: int = 1) -> None:
-        """Take credit; raises Http2ProtocolError when there is none left."""
+        """Charge `amount` to the connection's budget for unproductive HTTP/2 frames, such as pings
+        and resets. Raises Http2ProtocolError, which closes the connection, if the budget is
+        overdrawn."""
         self.left -= amount
         if self.left < 0:
             raise Http2ProtocolError(

@@ -25,8 +25,9 @@ KEPT_BYTES_MAX: Final = 4096
 """The cache holds up to KEPT_MAX header blocks, each of at most this size."""
 FIELD_BYTES: Final = 32
 BYTES_PER_CREDIT: Final = 512
-"""Decoding an uncached block costs one flood credit for this many bytes, where each field adds
-FIELD_BYTES. Usual headers cost less than their call earns."""
+"""Decoding a header block that is not cached is charged to the connection's budget against floods
+(see `credit`), at one unit for this many bytes. Each header field counts as FIELD_BYTES more. Usual
+headers cost less than a finished call adds to the budget."""
 STATUS_TEXT_MAX: Final = 1024
 """A longer error message is truncated, because the trailers must fit into one frame."""
 

@@ -29,7 +29,8 @@ connection is closed. A single response may be larger."""
 
 
 class Receiver(Protocol):
-    """This is the part of a call that `Output` needs to queue and send its responses."""
+    """This is the interface that a gRPC call offers to its connection's `Output`, which queues the
+    call's responses and sends them under HTTP/2 flow control."""
 
     stream: int
     window: int

@@ -26,8 +26,9 @@ NEEDS: Final = {
         "RoleGet": RequiredAccess.USER,
     },
 }
-"""This gives the access that single methods require. A method that is not listed here, and whose
-service is not in OF_SERVICES, requires the role root."""
+"""This maps gRPC services and their methods to the access that a caller needs, such as none or that
+of any authenticated user. OF_SERVICES has defaults for whole services. A method that neither table
+covers requires the role root."""
 OF_SERVICES: Final = {
     "etcdserverpb.Watch": RequiredAccess.NOTHING,  # it refuses single watches instead
     "grpc.health.v1.Health": RequiredAccess.NOTHING,
@@ -101,7 +102,8 @@ class _Held:
         call.state, call.on_last_request = self, self._end
 
     def add(self, request: Any) -> None:
-        """Hold one more request, or raise Rejected if too many bytes are held already."""
+        """Queue one more request of a call that waits until this member knows its authentication
+        token. Raise Rejected if the queue has too many bytes already."""
         if self._bytes > REQUEST_BYTES_MAX:
             raise Rejected(TOO_MANY_REQUESTS)
         self._bytes += request.ByteSize() + _OVERHEAD_BYTES

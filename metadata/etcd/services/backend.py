@@ -27,7 +27,8 @@ REQUEST_US: Final = 7_000_000
 PENDING_MAX: Final = 100_000
 """At most this many requests may wait for a majority; further ones are rejected."""
 SLICE_US: Final = 2_000
-"""Large reads, watches and waits for locks share time slices of this length on the loop."""
+"""Deferred work for large reads, watches and waits for locks runs for about this many microseconds
+at a time, before the event loop gets to do other things."""
 
 
 class Rejected(Exception):
@@ -74,7 +75,9 @@ def guarded(serve: Serve) -> Serve:
 
 
 class _Work(TimeSlices):
-    """This runs deferred work, but never while an entry or a snapshot is half applied."""
+    """This runs the etcd services' deferred callbacks on the event loop, a few milliseconds at a
+    time. It holds them back while the state machine is in the middle of applying a log entry or a
+    snapshot."""
 
     def __init__(self, member: StoreMember) -> None:
         super().__init__(member.reactor, SLICE_US)
@@ -91,7 +94,8 @@ class _Work(TimeSlices):
 
 
 class _Waiting:
-    """This is a call that waits for a majority, and is then continued by `then`."""
+    """This tracks an etcd call while its write or linearizable read waits for a majority of the
+    members. The call continues with the callback `then`, or fails on an error or a timeout."""
 
     __slots__ = ("_call", "_number", "_pending", "_then")
 
@@ -102,8 +106,8 @@ class _Waiting:
         self._number = 0
 
     def begin(self, give_up: Callable[[], object], size: int) -> None:
-        """Start the timeout of a submitted request. `PendingRequests.add` explains the
-        arguments."""
+        """Register the submitted request as pending, and start its timeout. `give_up` is called to
+        stop the operation if the timeout expires, and `size` is the request's size in bytes."""
         self._number = self._pending.add(self._call, REQUEST_US, give_up, self._late, size)
 
     def _late(self) -> None:

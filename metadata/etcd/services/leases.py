@@ -39,7 +39,8 @@ def _seconds(left_ms: int) -> int:
 
 
 class LeaseService:
-    """This serves `Lease`. Only the leader's clock counts, so remaining times come from it."""
+    """This implements etcd's gRPC service `Lease`. Leases expire by the leader's clock alone, so
+    this member asks the leader for their remaining times."""
 
     def __init__(self, backend: EtcdBackend) -> None:
         self._backend = backend

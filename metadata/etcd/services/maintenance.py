@@ -249,7 +249,8 @@ class _Snapshot:
         self._timer = self._backend.after(IDLE_US, self._call, self._check_progress)
 
     def send_soon(self) -> None:
-        """Schedule the next part for a later time slice."""
+        """Schedule the sending of the snapshot's next part, after other work on the event loop has
+        had its turn."""
         if not self._scheduled:
             self._scheduled = True
             self._backend.later(self._call, self._send)

@@ -86,12 +86,16 @@ def limited_before_sorting(request: Any) -> bool:
 
 
 def sorted_after_limit(request: Any) -> int:
-    """Return the field by which the result of `range_of` must still be sorted, or KEY for none."""
+    """Return the field by which the keys for a RangeRequest must be sorted after its limit was
+    applied, as etcd does when a request has a sort target but no sort order. Return KEY if no such
+    sort is needed."""
     return SORTED_BY[request.sort_target] if limited_before_sorting(request) else KEY
 
 
 def range_of(request: Any) -> Range:
-    """Convert a RangeRequest to a read. With `limited_before_sorting`, the caller sorts later."""
+    """Convert etcd's RangeRequest to the store's `Range` operation. If etcd would apply the
+    request's limit before its sort (`limited_before_sorting`), the operation reads in key order,
+    and the caller must sort the result."""
     if not (0 <= request.sort_order <= _DESCENDING and 0 <= request.sort_target < len(SORTED_BY)):
         raise Rejected(INVALID_SORT_OPTION)
     return Range(
@@ -148,7 +152,11 @@ def _compare_of(compare: Any) -> Compare:
 
 
 def _range_in_txn(request: Any) -> Range:
-    """Convert a transaction's read. If it is sorted later, read one more key, and the values."""
+    """Convert a RangeRequest inside a transaction to the store's `Range` operation.
+
+    If the result must be sorted after the limit is applied, read one key more than the limit, as
+    etcd does. Also read the values, which may be the sort field.
+    """
     wanted = range_of(request)
     if sorted_after_limit(request):
         return wanted._replace(limit=min(wanted.limit + 1, REVISION_MAX), keys_only=False)

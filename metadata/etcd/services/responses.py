@@ -53,9 +53,10 @@ def key_value(row: Row) -> Any:
 
 
 def large_key_value(row: Row) -> Any:
-    """Convert a row to a `KeyValue`, or to a `Large` one that does not copy the value.
+    """Convert a row (one version of a key) to etcd's `KeyValue` message.
 
-    The second form is used for a long value, and for a memoryview of any length.
+    If the value is long, or is a memoryview, return a `pieces.Large` wrapper instead. That refers
+    to the value without copying it, and is encoded piece by piece.
     """
     if type(row[VALUE]) is bytes and len(row[VALUE]) <= VIEW_BYTES:
         return key_value(row)

@@ -17,12 +17,14 @@ from raftlog.types import Buffer
 
 WHOLE_BYTES: Final = 256 * 1024
 CONGESTED_WHOLE_BYTES: Final = 8 * 1024
-"""A call queues at most this much at once on a congested connection, else WHOLE_BYTES."""
+"""On a connection with a large backlog of output, a call queues at most this many bytes of its
+response at once. On other connections, the limit is WHOLE_BYTES."""
 STEP_PIECES: Final = 400
 """One step encodes this many pieces, which takes a millisecond or two."""
 STALLED_US: Final = 60_000_000
-"""A call times out if its client reads nothing for this long and the store was compacted. Its
-response would keep versions in memory that no longer count towards the quota."""
+"""A call with a large response is ended if its client reads nothing for this many microseconds, and
+the store was compacted meanwhile. The unsent response would otherwise keep compacted key versions
+in memory, outside the storage quota."""
 
 
 def whole_bytes(call: EtcdCall) -> int:
@@ -33,9 +35,10 @@ def whole_bytes(call: EtcdCall) -> int:
 def reply_in_pieces(
     backend: EtcdBackend, call: EtcdCall, responses: Iterable[Large | None]
 ) -> None:
-    """Send a large response in pieces, and end the call.
+    """Send one large response in pieces, as fast as the client reads, and then end the call.
 
-    Exactly one item of `responses` is the response. Each None is a pause while it is computed.
+    `responses` must yield exactly one response. It may also yield None while it computes that
+    response, to let other work run on the event loop.
     """
     if not call.ended:
         sender = ResponseSender(backend, call, responses, call.end)
@@ -55,7 +58,8 @@ class ResponseSender:
         responses: Iterable[Large | None],
         on_sent: Callable[[], None],
     ) -> None:
-        """Start sending. Each None in `responses` is a pause; `on_sent` runs after the last one."""
+        """Start to send `responses` to the call's client, and call `on_sent` when all are sent. An
+        item None sends nothing, and only lets other work run on the event loop."""
         self._backend = backend
         self._call = call
         self._on_sent = on_sent
@@ -66,7 +70,8 @@ class ResponseSender:
         self.resume()
 
     def resume(self) -> None:
-        """Schedule the next step for a later time slice."""
+        """Schedule the sending of the response's next pieces, after other work on the event loop
+        has had its turn."""
         if not self._scheduled and self._steps is not None:
             self._scheduled = True
             self._backend.later(self._call, self._step)

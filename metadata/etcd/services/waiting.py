@@ -67,7 +67,8 @@ class WaitingCall:
         self.created = 0
 
     def begin(self, lease: int, value: bytes = b"") -> None:
-        """Create the key, with a new lease if the client has none. Raises Refused and Rejected."""
+        """Put the client into the queue of a lock or an election, by writing a key that is attached
+        to `lease`. If `lease` is 0, grant a new lease first. Raises Refused and Rejected."""
         key = key_of(self._name, lease or LEASE_MAX)
         refuse_invalid(Put(key, value, lease or LEASE_MAX))
         # Validate the later deletion now: when it runs, no client is left to hear of a refusal.
@@ -82,12 +83,14 @@ class WaitingCall:
         )
 
     def _check_permissions(self) -> None:
-        """Raise Refused unless the client may read the other clients' keys, which waiting does."""
+        """Raise Refused unless the client may read all keys below the name of the lock or election.
+        Waiting in the queue reads the other contenders' keys there."""
         prefix = self._name + b"/"
         self._backend.check_read(self._call, prefix, prefix_end(prefix))
 
     def _enter(self, lease: int, value: bytes) -> None:
-        """Write the client's key. A retry keeps its place in the queue, because the key exists."""
+        """Write the key that queues the client for the lock or election. If the client retries with
+        the same lease, the key exists already, so the client keeps its place in the queue."""
         self.lease, self.key = lease, key_of(self._name, lease)
         self._backend.write(self._call, Put(self.key, value, lease, previous=True), self._entered)
 
@@ -100,7 +103,9 @@ class WaitingCall:
             self._backend.later(self._call, self._look)
 
     def _look(self) -> None:
-        """Wait for the next older key, or end the wait if there is none."""
+        """Check whether the client is first in the queue of the lock or election. If so, end its
+        wait. Otherwise watch the key of the contender just ahead of it, and check again when that
+        key changes."""
         if self._call.ended:
             return
         self._check_permissions()

@@ -22,15 +22,18 @@ from metadata.store.state.rows import KEY, MODIFIED, VALUE, VERSION, Row
 from metadata.store.watchers import Watcher
 
 CATCH_UP_US: Final = 100_000
-"""A stream checks at this interval whether its restarted member has caught up."""
+"""While a restarted member is still catching up with the log, its watch streams postpone their
+requests. They check at this interval, in microseconds, whether they can proceed."""
 EARLY_BYTES_MAX: Final = 1024 * 1024
 """A stream may buffer this many bytes of requests while its member catches up."""
 HELD_MAX: Final = 100_000
-"""A stream may hold back this many responses while it sends a large one."""
+"""While a watch stream sends one large response in pieces, it queues at most this many other
+responses behind it."""
 FRAGMENT_BYTES: Final = 1536 * 1024
 """A large response is split into fragments of about this size, if the client allows that."""
 WATCHES_AT_ONCE: Final = 4
-"""One step sends the changes of at most this many watches of a stream."""
+"""A watch stream sends the changes of at most this many of its watches before it lets other work
+run on the event loop."""
 PROGRESS_US: Final = 600_000_000
 """Idle watches get progress notifications at this interval, which is etcd's default."""
 LEADERLESS_US: Final = 3_000_000
@@ -69,8 +72,9 @@ class WatchService:
         self._streams.pop(call, None)
 
     def before_stop(self) -> None:
-        """Send progress to lagging watches, so that clients can resume them after this member
-        stops."""
+        """Before this member stops, send a progress notification to each watch whose last event is
+        so old that its revision may soon be compacted. Clients can then resume those watches on
+        another member."""
         for call, stream in list(self._streams.items()):
             attempt(call, stream.keep_resumable)
 
@@ -96,7 +100,8 @@ class _Watch:
         self.request = request
         self.watcher: Watcher
         self.told = 0
-        """This is the revision of the watch's last change, or the one before its start."""
+        """This is the revision after which the client would resume this watch: that of the last
+        change sent to it, or at first the one before the watch's start revision."""
         self.silent = True
         """This is true if no events were sent since the last periodic progress check."""
 
@@ -315,9 +320,11 @@ class WatchStream:
     # --- progress
 
     def keep_resumable(self) -> None:
-        """Send unrequested progress to the watches whose resume point may soon be compacted.
+        """Send a progress notification to each watch whose client would otherwise resume from a
+        revision that may soon be compacted, even if the client has not asked for notifications.
 
-        A client may not expect a response without events, but a cancellation would be one too.
+        Such a client may not expect a response without events. But the alternative, a cancellation
+        because of the compaction, would be a response without events too.
         """
         keys, kept = self._backend.keys, self._member.limits.history_revisions
         oldest = max(keys.compacted - 1, keys.revision - kept // 2)
@@ -382,9 +389,11 @@ class _Events:
 
 
 def _large_responses(watch: _Watch, header: Any, events: Iterable[Any]) -> Iterator[Large | None]:
-    """Yield one response with all events, or fragments if the watch allows them.
+    """Yield the WatchResponse for a large set of events: one response with all of them, or several
+    fragments if the watch has asked for fragmentation.
 
-    Nothing is sent if all events are filtered out. Each None is a pause for other work.
+    No response is yielded if all events are filtered out. In between, this yields None to let the
+    caller pause for other work.
     """
 
     def response(some: Iterable[Any], fragment: bool = False) -> Large:

@@ -84,8 +84,11 @@ class StoreAuthenticator:
     # --- tokens
 
     def draw_token(self, user: RequestUser) -> tuple[str, AddToken]:
-        """Generate a token, and return its text and the write that registers it. The caller
-        completes the text by appending the number that the write returns."""
+        """Generate a random authentication token for a user. Return the start of the token's text,
+        and the operation that registers the token's hash in the store.
+
+        The caller applies that operation, and appends the number that it returns to the text.
+        """
         text = self._reactor.random.randbytes(TOKEN_BYTES).hex()
         digest = sha256(text.encode()).digest()
         return f"{text}.", AddToken(digest, user.name, user.generation, self._reactor.wall_ms())

@@ -1,5 +1,6 @@
-"""This module defines the operations that change users and roles, and the actor of a write, which
-says whose permissions apply to it."""
+"""This module defines the operations that change the store's users and roles. It also defines
+`Actor`, which identifies the sender of a write, so that the write is checked against that sender's
+permissions."""
 
 from __future__ import annotations
 
@@ -64,8 +65,12 @@ class ChangeAuth(NamedTuple):
 
 
 class AddToken(NamedTuple):
-    """This operation registers a token after a member has checked the user's password. Its answer
-    is the new value of `Auth.changes`."""
+    """This operation registers an authentication token after a member has checked the user's
+    password.
+
+    Its answer is the number of changes to users, roles and tokens so far (`Auth.changes`), by which
+    a member can tell whether it has applied this token yet.
+    """
 
     digest: bytes
     user: str
@@ -78,11 +83,12 @@ class RequestUser(NamedTuple):
 
     name: str
     generation: int = 0
-    """This is the generation of the password that was checked, or 0 if the user has authenticated
-    with a certificate."""
+    """This identifies which of the user's successive passwords was checked, so that changing the
+    password invalidates the login. It is 0 if the user has authenticated with a certificate."""
     relayed: bool = True
-    """This is True if a member sends the write in its own session on the user's behalf, and False
-    if the session belongs to the user."""
+    """This is True if a member submits the write on the user's behalf, in the member's own session
+    (which deduplicates retried writes). It is False if the user's client has opened the session
+    itself."""
 
     @staticmethod
     def certified(common_name: str, *, relayed: bool = True) -> RequestUser | None:
@@ -93,11 +99,11 @@ class RequestUser(NamedTuple):
 
 
 MEMBER: Final = True
-"""This actor marks the writes of a member itself, and of the program that embeds it. They need no
-permissions."""
+"""This value stands in place of a user as the sender of a write that comes from a member itself, or
+from the program that embeds the member. Such writes need no permissions."""
 Actor = RequestUser | Literal[True] | None
-"""An actor says who sent a write: a user, MEMBER, or None for a client that has not
-authenticated."""
+"""An actor is the sender of a request, whose permissions are checked. It is an authenticated user,
+MEMBER (True) for a member of the store itself, or None for a client that has not authenticated."""
 USER: Final = Struct(RequestUser, (("name", NAME), ("generation", Int(0)), ("relayed", BOOL)))
 
 

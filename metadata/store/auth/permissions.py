@@ -96,8 +96,9 @@ class KeyPermissions:
             raise PermissionDenied(f"this needs the role root, which {user.name!r} lacks", reason)
 
     def _limited(self, actor: Actor) -> RequestUser | None:
-        """Return the user whose permissions must be checked, or None if the actor may do
-        everything. Raises LoginRequired."""
+        """Return the user whose permissions limit a request from `actor` (its sender). Return None
+        if there are no limits: authentication is disabled, or the sender is a member or has the
+        role root. Raises LoginRequired."""
         if not self._auth.enabled or actor is MEMBER:
             return None
         if not isinstance(actor, RequestUser):
@@ -111,7 +112,8 @@ class KeyPermissions:
     # --- keys
 
     def check_read(self, actor: Actor, key: bytes, end: bytes | None) -> None:
-        """Check that the actor may read or watch a range of keys."""
+        """Raise Refused unless `actor`, the sender of a request, may read or watch this range of
+        keys."""
         if user := self._limited(actor):
             self._check_range(user, READ, key, end)
 
@@ -162,15 +164,19 @@ class KeyPermissions:
     # --- leases
 
     def check_renewal(self, actor: Actor, lease: int, leases: LeaseTable) -> None:
-        """Check that the actor may keep a lease alive, which requires write access to its keys. A
-        keep-alive may arrive in the middle of a write, so the result is not cached."""
+        """Raise Refused unless `actor`, the sender of a keep-alive, may renew the lease. That
+        requires write access to all keys attached to the lease.
+
+        The result is not cached, because a keep-alive may arrive while a write that attaches more
+        keys is half applied.
+        """
         user = self._limited(actor)
         if user is not None and self._writers.get(lease) != user.name:
             self._check_keys(user, WRITE, lease, leases)
 
     def check_listing(self, actor: Actor, listed: Iterable[int], leases: LeaseTable) -> None:
-        """Check that the actor may list these leases, which requires read access to all their
-        keys."""
+        """Raise Refused unless `actor`, the sender of a request, may list these leases. That
+        requires read access to all keys attached to them."""
         if user := self._limited(actor):
             for lease in listed:
                 self._check_keys(user, READ, lease, leases)

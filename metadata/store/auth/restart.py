@@ -1,11 +1,13 @@
-"""This module keeps a restarted member from giving out snapshots under outdated permissions.
+"""This module keeps a restarted member from letting clients download its data under outdated
+permissions.
 
-A restarted member has the users of its snapshot, and applies its log only when it hears from a
-leader. If that log changes users or roles, the member may have enforced other permissions before
-the restart. So it gives no stale snapshot to clients until it has applied these changes again.
+After a restart, a member knows only the users and roles in its last Raft snapshot, and applies the
+rest of its log only when it hears from a leader. That part of the log may have revoked a
+permission. So if it changes users or roles, the member refuses stale snapshots (backups that no
+majority has confirmed) until it has applied these changes again.
 
-The log is searched when a client first requests such a snapshot. Reads and watches need no search,
-because they wait until the member has caught up (`metadata.store.reads`).
+The log is searched for such changes when a client first requests a stale snapshot. Reads and
+watches need no search, because they wait until the member has caught up (`metadata.store.reads`).
 """
 
 from __future__ import annotations
@@ -38,8 +40,12 @@ class UnappliedUsers:
         self._deferred: list[Callable[[], None]] = []
 
     def exist(self) -> bool:
-        """Return whether the log may have unapplied changes of users or roles. Once the log has
-        been searched and the result is False, it stays False."""
+        """Return whether this member's Raft log may have changes of users or roles that are not
+        applied yet.
+
+        The first call starts a search of the log for such changes. Once that search has been made
+        and the result is False, it stays False.
+        """
         if self._last == 0 or self._replica.engine is None:
             return bool(self._last)
         log = self._replica.log
@@ -51,8 +57,9 @@ class UnappliedUsers:
         return self._last > 0
 
     def defer(self, retry: Callable[[], None]) -> bool:
-        """If the log is still being searched, arrange to call `retry` afterwards, and return True.
-        Return False if no search is running, or too many callers are waiting."""
+        """If the Raft log is still being searched for unapplied changes of users or roles, arrange
+        to call `retry` when the search ends, and return True. Return False if no search is running,
+        or too many callers are waiting."""
         if not self._searching or len(self._deferred) >= DEFERRED_MAX:
             return False
         self._deferred.append(retry)

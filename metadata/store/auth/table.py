@@ -103,9 +103,11 @@ class Auth:
     # --- changes: each returns False if etcd's revision stays
 
     def change(self, change: ChangeAuth) -> bool:
-        """Apply a change of users or roles, or raise Refused before anything is changed. Return
-        False if it sets the password of a user who was added without one, and so cannot have
-        one."""
+        """Apply a change of users or roles, or raise Refused before anything is changed.
+
+        Return True, except when the change tries to set a password for a user who was created
+        without one. Such a user stays without a password, as in etcd.
+        """
         if _ACTIONS[change.action](self, change) is not False:
             self.revision += 1
         self.changes += 1

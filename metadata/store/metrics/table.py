@@ -99,5 +99,6 @@ FAULTS: Final = _section(
         "Unexpected exceptions that ended a request, a connection or one run of a periodic task.",
     ),
 )
-"""These metrics cover the whole process. A broker's admin port has its own, so they are not part of
-SECTIONS."""
+"""This group of metrics counts unexpected exceptions in the whole process. It is kept out of
+SECTIONS, the list of the store's metrics, because a broker's admin port already exports its own
+such metrics."""

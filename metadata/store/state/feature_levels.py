@@ -1,15 +1,17 @@
-"""This module defines the store's feature levels, which say what formats its members may use.
+"""This module defines the store's feature levels. Like Kafka's `metadata.version`, the level says
+which formats of log entries and snapshots the members may write.
 
 A store has one level, which is part of its replicated state and never falls. Each log entry and
-each snapshot carries the level at which it was written as its version. So the first entry of a
-higher version raises the level, and a release that does not know that level stops there.
+each snapshot records the level at which it was written. So the first entry with a higher level
+raises the store's level, and a release that does not know that level stops at this entry.
 
 | Level | What may be used from this level on                                      |
 |-------|--------------------------------------------------------------------------|
 | 1     | everything that is not listed below                                      |
 | 2     | the operations after `CallObjects` in `operations.KINDS`                 |
-|       | random ids of sessions; a write's actor; users and roles in snapshots    |
-|       | requests beyond `operations.LEVEL_1_*`; negative ids of leases           |
+|       | random ids of client sessions; negative ids of leases                    |
+|       | writes that name their sender; users and roles in snapshots              |
+|       | requests that exceed the size limits `operations.LEVEL_1_*`              |
 
 A new format belongs to a new level, unless the newest level was never in use.
 `metadata.store.upgrades` raises the level.

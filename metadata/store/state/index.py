@@ -30,7 +30,8 @@ class VersionIndex:
     def __init__(self) -> None:
         self.size = 0
         self._bounds = [b""]
-        """This has the lowest name that belongs to each chunk."""
+        """The index is split into short sorted tuples (chunks). This has the lower bound of each
+        chunk as an escaped key, so that a binary search finds a key's chunk."""
         self._chunks: list[Batch] = [()]
 
     def get(self, name: bytes) -> bytes | None:
@@ -38,22 +39,27 @@ class VersionIndex:
         return self.find(name)[2]
 
     def find(self, name: bytes) -> tuple[int, int, bytes | None]:
-        """Return the chunk and the index in it where a name belongs, and the version that has the
-        name, or None. The position is valid until the next change."""
+        """Look up the escaped key `name` in the index, which consists of short sorted tuples
+        (chunks).
+
+        Return the number of the chunk and the offset in it where the key belongs, and the key's
+        packed version, or None if the key is absent. The position is valid until the index changes.
+        """
         number = bisect_right(self._bounds, name) - 1
         chunk = self._chunks[number]
         at = bisect_left(chunk, name)
         return number, at, chunk[at] if at < len(chunk) and chunk[at].startswith(name) else None
 
     def replace(self, number: int, at: int, packed: bytes) -> None:
-        """Replace the version at a position that `find` has returned."""
+        """Replace a key's entry in the index with a newer packed version. `number` and `at` are the
+        entry's position, as `find` has returned it."""
         chunk = list(self._chunks[number])
         chunk[at] = packed
         self._chunks[number] = tuple(chunk)
 
     def insert(self, number: int, at: int, packed: bytes) -> None:
-        """Insert a version at a position that `find` has returned, and split the chunk if it
-        overflows."""
+        """Insert a new key's packed version into the index, at the position (`number`, `at`) that
+        `find` has returned. If the tuple that holds it becomes too long, split that tuple."""
         self.size += 1
         chunk = list(self._chunks[number])
         chunk.insert(at, packed)
@@ -65,7 +71,8 @@ class VersionIndex:
         self._chunks[number] = tuple(chunk)
 
     def remove(self, number: int, at: int) -> None:
-        """Remove the version at a position that `find` has returned, and merge short chunks."""
+        """Remove a key's entry from the index, at the position (`number`, `at`) that `find` has
+        returned. Neighboring tuples of entries are merged if they have become short."""
         self.size -= 1
         chunks = self._chunks
         chunk = chunks[number] = chunks[number][:at] + chunks[number][at + 1 :]
@@ -77,8 +84,9 @@ class VersionIndex:
             del chunks[right], self._bounds[right]
 
     def between(self, low: bytes, high: bytes | None) -> list[Batch]:
-        """Return the versions with names from `low` to before `high`, where None means no bound.
-        Later changes do not affect the result."""
+        """Return the index's entries, in batches, for the escaped keys from `low` up to but
+        excluding `high`. A `high` of None means no upper bound. Later changes of the index do not
+        affect the result."""
         if high is not None and high <= low:
             return []
         last = None if high is None else bisect_right(self._bounds, high)

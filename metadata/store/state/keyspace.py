@@ -45,11 +45,15 @@ from raftlog.time_slices import slices
 STEP_ROWS: Final = 256
 """One step of work handles this many versions, which takes a millisecond or two."""
 COLLECTED_EVERY: Final = 512
-"""The garbage collector is run after this many new versions. It scans a new tuple once, and then
-ignores it. Tuples that replace others do not trigger it, so it would otherwise scan all of them in
-one long pause."""
+"""Python's garbage collector is run on its youngest generation after this many new versions of
+keys, to avoid one long pause later.
+
+The collector scans each new tuple of the indexes once, and ignores it from then on. But tuples that
+replace others do not trigger a collection, so they would pile up.
+"""
 RUN_BYTES: Final = 2**30
-"""A `ChangeRun` is not measured, and is assumed to have this size."""
+"""A watch counts a very large group of deletions in one revision (a `ChangeRun`) as this many
+bytes, instead of reading them all to measure their size."""
 
 StoredRows = Iterable[Sequence[Any]]
 """These are rows as a snapshot has them: tuples, or lists if they were decoded from CBOR."""
@@ -91,14 +95,16 @@ class Keyspace:
         """This has the number of each revision's first version, starting at revision `compacted`,
         or at 1 before any compaction."""
         self._uncommitted = 1
-        """Versions from this number on belong to the next revision."""
+        """This is the sequence number of the first key version that belongs to no completed
+        revision yet. The next `commit` makes a revision of all versions from this one on."""
         self._runs: dict[int, list[range]] = {}
-        """For each revision that has deleted many keys at once, this has the ranges of the
-        tombstones' numbers. Within a range, the tombstones are sorted by key."""
+        """This maps each revision that has deleted many keys at once to the ranges of sequence
+        numbers that its tombstones have. Within such a range, the tombstones are sorted by key."""
         self._work: Iterator[object] | None = None
         self._reserved = 0
-        """An unfinished deletion will use the version numbers below this one, so `commit` can
-        complete its revision early."""
+        """A large deletion that is still in progress has reserved the sequence numbers below this
+        one for its tombstones. So `commit` can complete the deletion's revision before all
+        tombstones are written."""
 
     @property
     @only_reads
@@ -180,11 +186,11 @@ class Keyspace:
 
     @only_reads
     def batches(self, key: bytes, end: bytes | None, revision: int = 0) -> Iterable[Batch]:
-        """Return the keys of a range as batches of packed versions, which later changes do not
-        affect.
+        """Return the keys of a range as of `revision` (0 means now), in batches. Each key comes as
+        its version packed into bytes. Later writes do not affect the result.
 
-        The result is a list if it is ready. Otherwise it is an iterator, and each batch takes a
-        step of work.
+        The result is a list if it was cheap to compute. Otherwise it is an iterator that computes
+        each batch on demand, so that the caller can pause in between.
         """
         self._finish()
         low, high = _names(key, end)
@@ -204,8 +210,9 @@ class Keyspace:
 
     @only_reads
     def counts(self, key: bytes, end: bytes | None, revision: int = 0) -> Iterable[int]:
-        """Count the keys of a range in steps: return numbers whose sum is the count. Each takes a
-        step of work, and later changes do not affect them."""
+        """Count the keys of a range as of `revision`, without blocking for long: return an iterable
+        of partial counts whose sum is the total. The caller may pause between items, and later
+        writes do not affect them."""
         if end is None or not self._is_past(revision):
             return [sum(map(len, self.batches(key, end, revision)))]
         present = self.count(key, end)
@@ -279,8 +286,9 @@ class Keyspace:
         low: bytes,
         high: bytes | None,
     ) -> int:
-        """Append to `parts` the changes that have these version numbers and are in the range, and
-        return their size."""
+        """Collect the changes of `revision` to keys between `low` and `high`, from the key versions
+        whose sequence numbers are in `numbers`. Append them to `parts` as one list of (new,
+        previous) versions, and return their size in bytes."""
         versions, pairs, size = self._versions, list[Pair](), 0
         for batch in versions.between(numbers.start, numbers.stop):
             for packed in batch:
@@ -305,8 +313,9 @@ class Keyspace:
     def _put(
         self, key: bytes, value: bytes, created: int, revision: int, version: int, lease: int
     ) -> bytes | None:
-        """Add a version of a key. If `created` and `version` are 0, they are derived from the
-        previous version."""
+        """Add a new version of a key, and return the previous one, or None. `created` is the key's
+        creation revision and `version` its count of writes; if they are 0, they are derived from
+        the previous version."""
         name = name_of(key)
         chunk, at, old = self._live.find(name)
         if old is None:
@@ -334,15 +343,16 @@ class Keyspace:
         return numbers_of(deletion)[0]
 
     def delete(self, key: bytes, end: bytes | None = None) -> RangeRows:
-        """Delete a range as part of the next revision, and return the versions that were
-        deleted."""
+        """Delete a range of keys, and return their last versions. The deletions belong to the
+        revision that the next `commit` completes."""
         batches = list(self.batches(key, end))
         previous = RangeRows(batches)
         self._delete_all(map(name_in, chain.from_iterable(batches)), len(previous))
         return previous
 
     def end_lease(self, lease: int) -> None:
-        """Remove a lease, and delete its keys as part of the next revision."""
+        """Remove a lease, and delete the keys attached to it. The deletions belong to the revision
+        that the next `commit` completes."""
         self._finish()
         keys = self.leases.keys(lease)
         self.leases.remove(lease)
@@ -441,8 +451,9 @@ class Keyspace:
 
     @only_reads
     def compaction_step(self, oldest: int, newest: int, versions: int) -> int:
-        """Return the revision to compact to next: `newest`, or an earlier one, so that about
-        `versions` versions from revision `oldest` on are processed."""
+        """Return the target revision for the next compaction, which keeps that compaction short.
+        It is at most `newest`, and about `versions` key versions lie between revision `oldest`
+        and it."""
         end, later = self._first_of(oldest) + versions, range(oldest + 2, newest + 1)
         return oldest + 1 + bisect_left(later, end, key=self._first_of)
 
@@ -468,15 +479,17 @@ class Keyspace:
     def begin_restore(
         self, revision: int, compacted: int, parts: Iterable[StoredRows], replaced: Keyspace
     ) -> None:
-        """Begin a restore that `step` continues, one part at a time. The memory of the keyspace
-        `replaced` is freed first."""
+        """Start to fill this keyspace from the `parts` of a snapshot. Each later call of `step`
+        does a little of the work. The old keyspace, `replaced`, is freed first, so that both are
+        not in memory at once."""
         self.revision, self.compacted = revision, compacted
         self.past_deletions = PastDeletions(compacted)
         replaced._work = None
         self._work = chain(self._release(replaced), self._restore(parts))
 
     def _release(self, replaced: Keyspace) -> Iterator[None]:
-        """Free the replaced keyspace in steps. Its versions count in `bytes_used` until then."""
+        """Free the memory of the old keyspace that this one replaces, yielding between steps.
+        Whatever is not freed yet counts in this keyspace's `bytes_used`."""
         self._bytes = replaced._bytes
         yield from chain(replaced._live.release(), replaced._gone.release())
         for freed in replaced._versions.release():
@@ -539,8 +552,9 @@ def _as_of(versions: Versions, newest: Iterable[bytes], revision: int) -> Batch:
 
 @only_reads
 def _differences(since: list[Batch], low: bytes, high: bytes | None, at: int) -> Iterator[int]:
-    """Yield numbers whose sum is how many more keys a range had at revision `at` than now: its
-    deletions since then, less its creations."""
+    """Compute how many more keys the range from `low` to `high` had at revision `at` than it has
+    now, as partial counts to be summed. `since` has the key versions written after `at`: each
+    deletion adds one, and each creation subtracts one."""
     for some in slices(chain.from_iterable(since), 8 * STEP_ROWS):
         within = [numbers_of(each) for each in some if low <= each and (not high or each < high)]
         versions = [numbers[4] for numbers in within if numbers[3] > at]

@@ -1,12 +1,14 @@
 """This module is the store's Raft state machine. It applies batches of writes, and produces their
 answers.
 
-A log entry is one byte with the feature level, and a CBOR list of the writes that the leader has
-batched together. A write is `[session, number, arrived, operation]` (see `encode_write`). Members
-may add a fifth field, the actor, which is a user or the marker of a member. An answer is
-`[revision, error or None, value]`. It is plain data, because the session stores it.
+A log entry is one byte with the feature level (the format's version), and a CBOR list of the writes
+that the leader has batched together. A write is `[session, number, arrived, operation]`, where the
+first three fields deduplicate retries (see `encode_write`). Members may add a fifth field, the
+actor, which says whose permissions apply: a user's, or a member's. An answer is
+`[revision, error or None, value]`. It is plain data, because it is stored in case the client
+retries.
 
-An entry with a number in place of the list makes the store skip to that revision (`encode_skip`).
+An entry with a number in place of the list makes the store jump to that revision (`encode_skip`).
 """
 
 from __future__ import annotations
@@ -82,7 +84,8 @@ item."""
 ALLOCATED_BYTES: Final = 2 * 1024 * 1024
 _WRITE: Final = tuple_of(session=Int(0), number=Int(0), arrived=Int(0), operation=ANYTHING)
 WRITE_HEAD_BYTES_MAX: Final = 32
-"""A write's session and numbers add at most this many bytes to its operation."""
+"""An encoded write is at most this many bytes larger than its operation. The extra bytes are the
+client's session id and the sequence numbers that deduplicate retries."""
 WRITE_ITEMS_MAX: Final = 100_000
 WRITE_DEPTH_MAX: Final = 4 * NESTED_MAX
 _LEASES, _ANSWERS, _ROWS, _OBJECTS, _AUTH = range(5)
@@ -102,11 +105,13 @@ OnAnswer = Callable[[int, int, Answer], None]
 def encode_write(
     session: int, number: int, arrived: int, operation: Operation, actor: Actor = None
 ) -> bytes:
-    """Encode one write for the log.
+    """Encode one write for the Raft log.
 
-    Session 0 is for operations that may be applied twice: opening a session, and the members'
-    internal operations. `arrived` is the lowest number of the session whose answer has not reached
-    the client yet, so earlier answers can be dropped.
+    `session` is the client's session, and `number` the write's sequence number in it; together they
+    deduplicate retries. Session 0 is for operations that may be applied twice: opening a session,
+    and the members' internal operations. `arrived` is the lowest sequence number whose answer has
+    not reached the client yet, so the stored answers before it can be dropped. `actor` is the
+    sender, whose permissions apply.
     """
     if actor is None:
         return cbor2.dumps((session, number, arrived, encode(operation)))
@@ -114,7 +119,8 @@ def encode_write(
 
 
 def with_actor(write: bytes, actor: Actor) -> bytes:
-    """Append the actor, whose permissions apply, to an encoded write that has been validated."""
+    """Return an encoded write with its sender (`actor`) appended, so that the write is checked
+    against that sender's permissions when it is applied. The write must have been validated."""
     if not write.startswith(_FOUR):
         write = cbor2.dumps(_stored(write))
     return b"".join((_FIVE, memoryview(write)[1:], cbor2.dumps(actor)))
@@ -140,11 +146,11 @@ def refuse_invalid(operation: Operation) -> None:
 
 
 def checked_write(write: Any, *, forwarded: bool = False) -> tuple[tuple[int, int], Operation]:
-    """Decode and validate a write from another process, and return `(session, number)` and the
-    operation.
+    """Decode and validate a write from another process. Return its session id and sequence number
+    as a pair, and its operation.
 
-    Raises Refused if the write is invalid. Only a write that a member has `forwarded` may name an
-    actor.
+    Raises Refused if the write is invalid. Only a write that another member has `forwarded` may
+    state on whose behalf it is sent.
     """
     if type(write) is not bytes:
         raise InvalidRequest("a write must be bytes")
@@ -183,8 +189,13 @@ def encode_entry(writes: Sequence[bytes], level: int = LEVEL_MIN) -> bytes:
 
 
 def encode_skip(revision: int, level: int) -> bytes:
-    """Encode a log entry that discards the history, and makes the store continue at a higher
-    revision. Only the store in brokers has such entries, from the cluster's feature level 10 on."""
+    """Encode a log entry that discards all old versions of keys, and makes the store continue at
+    the higher revision `revision`. This keeps revisions from being reused after a restore from
+    volume snapshots.
+
+    Only the store that runs inside Kafka brokers has such entries, from the cluster's feature level
+    10 on.
+    """
     return bytes([level]) + cbor2.dumps(revision)
 
 
@@ -195,7 +206,8 @@ def changes_auth(entry: Buffer) -> bool:
 
 
 def changes_data(entry: Buffer) -> bool:
-    """Return whether the payload of a log entry does more than record the initial members."""
+    """Return whether a log entry contains anything other than the write with which a new store
+    records its initial members."""
     writes = _stored(entry[1:])
     return type(writes) is not list or any(
         KINDS[write[3][0]] is not FoundMembers for write in writes
@@ -207,8 +219,9 @@ class ReplicatedObjects(Protocol):
     implements it."""
 
     def call(self, calls: Sequence[Sequence[Any]]) -> Any:
-        """Run method calls with their arguments. The result must be plain data, and the same on
-        every member. Raises CorruptLog."""
+        """Apply a replicated batch of method calls, each a method's name and its arguments, to the
+        application's objects. The result must be plain data, and the same on every member. Raises
+        CorruptLog."""
 
     def captured(self) -> Iterable[tuple[str, bytes]]:
         """Return the whole state as of this call, in named parts, for a snapshot."""
@@ -239,11 +252,13 @@ class StoreMachine:
         has expired."""
         self.on_restored: Callable[[], None] = lambda: None
         self.on_allocated: Callable[[int], None] = lambda bytes_used: None
-        """This is called whenever a few megabytes of entries or of a snapshot were read, or
-        freed."""
+        """This callback reports the store's memory use in bytes. It is called each time the state
+        machine has read or freed a few more megabytes while applying log entries or restoring a
+        snapshot."""
         self._allocated = self._noted = 0
         self.in_steps = False
-        """If this is set, `apply` only begins its work, and the caller finishes it with `step`."""
+        """If this is True, `apply` only starts applying a log entry, and the caller must call
+        `step` until the entry is done. That keeps a large entry from blocking the event loop."""
         self._work: Iterator[None] | None = None
         self._restoring = False
 
@@ -286,8 +301,9 @@ class StoreMachine:
         return self._restoring or self.keys.busy
 
     def _skip(self, revision: int) -> Iterator[None]:
-        """Discard the history, and move the live keys to a new keyspace at a higher revision, as a
-        restore does."""
+        """Make the store jump to the higher revision `revision`, yielding between steps of work.
+        Old versions of keys are discarded, and the live keys and leases move to a new `Keyspace`,
+        as when a backup is restored."""
         old, new = self.keys, Keyspace()
         if revision <= old.revision:
             return
@@ -339,8 +355,13 @@ class StoreMachine:
     def _write_as(
         self, actor: Actor, session: int, number: int, arrived: int, operation: Operation
     ) -> Answer:
-        """Apply a write while authentication is enabled. A write without session and actor counts
-        as a member's, because all that a client can do without a session is to open one."""
+        """Apply a write with the permissions of its sender, `actor`, while authentication is
+        enabled.
+
+        A write that has neither a session nor a sender gets a member's full permissions. That is
+        safe, because the only write that a client can send without a session is the one that opens
+        a session.
+        """
         if not session and actor is None:
             actor = MEMBER
         try:
@@ -477,8 +498,11 @@ class StoreMachine:
     def _restore(
         self, level: int, sessions: Any, members: Any, tables: dict[int, list[Any]]
     ) -> Iterator[None]:
-        """Finish a restore in steps. The keys come first, because reading the snapshot's parts for
-        them also fills `tables`."""
+        """Finish loading a snapshot into the state machine, yielding between steps of work.
+
+        The keys are loaded first, because that pass over the snapshot also collects the other data
+        (stored answers, users, replicated objects) in `tables`.
+        """
         while self.keys.step():
             yield
         if tables[_OBJECTS]:
@@ -493,8 +517,9 @@ class StoreMachine:
 def _rows(
     parts: Iterator[Any], keys: Keyspace, tables: dict[int, list[Any]]
 ) -> Iterator[StoredRows]:
-    """Yield the rows of each part of a snapshot. On the way, add leases to `keys`, and the items of
-    the other tables to their lists in `tables`."""
+    """Yield the key versions in each decoded part of a snapshot. Parts with other data yield
+    nothing but an empty batch: their leases are added to `keys`, and all other items are appended
+    to their list in `tables`."""
     for table, items in parts:
         if table == _LEASES:
             for lease, ttl in items:
@@ -511,7 +536,8 @@ def _live_parts(rows: Iterator[Row]) -> Iterator[StoredRows]:
 
 
 def _actor(given: list[Any]) -> Actor:
-    """Decode a write's actor from the optional field after its operation."""
+    """Decode who sent a write (a user, a member, or None if not stated) from the optional field
+    that follows the write's operation in the log."""
     if not given:
         return None
     return MEMBER if given[0] is MEMBER else RequestUser(*given[0])
@@ -544,8 +570,8 @@ def _slices(table: int, items: Iterable[Item], weigh: Callable[[Item], int]) -> 
 
 
 def _fitting_parts(table: int, items: list[Item]) -> list[bytes]:
-    """Encode the items as one part of a snapshot, or as several if they are larger than
-    estimated."""
+    """Encode items of one table of the state as a part of a snapshot. If the result exceeds
+    PART_BYTES_MAX, split the items over several parts; a single item is never split."""
     part, half = _part([table, items]), len(items) // 2
     if len(part) <= PART_BYTES_MAX or not half:
         return [part]

@@ -57,7 +57,8 @@ class MemberList:
         return next(found, None)
 
     def join(self, address: str, directory: bytes) -> None:
-        """Record the directory of an added member that was started."""
+        """Record the id of a new member's data directory, when the member that was added at
+        `address` starts for the first time. Raises NotAMember if no member was added there."""
         expected = self.expected(address)
         if expected is None:
             raise NotAMember(f"no new member was added at {address}")

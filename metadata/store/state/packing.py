@@ -18,8 +18,9 @@ about half of that, and the rest allows for fragmentation of the heap."""
 VIEW_BYTES: Final = 4096
 """A value that is larger than this is not copied for a response."""
 _TAIL: Final = Struct("<5QqI")
-"""A packed version ends with its own number, its predecessor's number, the row's fields created,
-modified, version and lease, and the length of its name."""
+"""This is the layout of the integers at the end of a packed version of a key: the version's
+sequence number in the store, that of the key's previous version, the revisions of creation and
+modification, the key's count of writes, the lease id, and the length of the escaped key."""
 _END: Final = -_TAIL.size
 _OVERHEAD: Final = ROW_BYTES - _TAIL.size - 2
 
@@ -33,19 +34,24 @@ def name_of(key: bytes) -> bytes:
 
 
 def pack(name: bytes, value: bytes, *numbers: int) -> bytes:
-    """Pack a version of a key. `numbers` are the fields that `numbers_of` returns, without the
-    last."""
+    """Pack one version of a key into a single bytes object. `name` is the escaped key.
+
+    `numbers` are the version's sequence number in the store, that of the key's previous version,
+    the revisions of creation and modification, the key's count of writes, and the lease id.
+    """
     return b"".join((name, value, _TAIL.pack(*numbers, len(name))))
 
 
 def numbers_of(packed: bytes) -> Numbers:
-    """Return a packed version's own number, its predecessor's number (or 0), its fields created,
-    modified, version and lease, and the length of its name."""
+    """Return the integers in a packed version of a key: its sequence number in the store, that of
+    the key's previous version (or 0), the revisions of creation and modification, the key's count
+    of writes, the lease id, and the length of the escaped key."""
     return _TAIL.unpack_from(packed, _END)
 
 
 def name_in(packed: bytes) -> bytes:
-    """Return the escaped key with which a packed version begins."""
+    """Return the key from a packed version (one version of a key, encoded as bytes), still in the
+    escaped form by which the index sorts it."""
     return packed[: _TAIL.unpack_from(packed, _END)[6]]
 
 

@@ -1,5 +1,9 @@
-"""This module remembers, in bounded memory, roughly which keys were deleted in the compacted
-history. A watcher that has fallen behind can then continue if it has certainly missed nothing."""
+"""This module remembers, in bounded memory, roughly which keys were deleted in revisions that have
+since been compacted.
+
+A watch whose next revision was compacted would normally fail. With this record, it can continue if
+none of its keys can have been deleted or changed in the gap.
+"""
 
 from __future__ import annotations
 

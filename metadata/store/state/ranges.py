@@ -33,10 +33,12 @@ def finished(steps: Steps[T]) -> T:
 
 
 def select(keys: Keyspace, wanted: Range, then_by: int = KEY) -> Steps[list[Any]]:
-    """Read a range in steps, as of this call. The result is `[RangeRows, more, count]`.
+    """Read a range of keys as they are at the time of this call, as a generator that pauses between
+    steps of work. Its return value is `[rows, whether more keys follow, count of keys]`.
 
-    The range's revision must be readable. `then_by` imitates etcd for a request without a sort
-    order: only the first keys, one more than the limit, are sorted by that field.
+    The range's revision must be readable. `then_by` imitates how etcd treats a request with a sort
+    field but no sort order: it reads only the first `limit` + 1 keys, and sorts those by that
+    field.
     """
     keys.operations.ranges += 1
     span = wanted.key, wanted.end, wanted.revision

@@ -86,8 +86,9 @@ class ChangeList:
 
 
 class ChangeRun:
-    """This lazily yields a run of changes with consecutive version numbers, which is too long to
-    collect at once."""
+    """This iterates over a large group of key changes with consecutive sequence numbers, such as
+    the deletion of a big range. It reads them on demand, because collecting them all at once would
+    take too long."""
 
     def __init__(self, versions: Versions, start: int, stop: int) -> None:
         self._versions = versions.frozen()

@@ -19,11 +19,14 @@ from metadata.store.errors import InvalidRequest, SessionExpired
 from metadata.store.state.results import RangeRows
 
 RANDOM_IDS: Final = 1 << 62
-"""Random session ids are at least this, and less than twice this. Smaller ids are sequential."""
+"""This is the lowest id of a client session with a randomly chosen id; such ids are below twice
+this value. Smaller ids belong to sessions that were numbered sequentially."""
 SESSIONS_MAX: Final = 10_000
 KEPT_BYTES_MAX: Final = 64 * 1024 * 1024
 ANSWER_BYTES_MAX: Final = 256 * 1024
-"""A larger answer is not kept. Its own session expires, so that it does not evict many others."""
+"""The answer to a write is stored for the client's retries only if it has at most this many
+bytes. A larger answer makes its own session expire, instead of evicting many other sessions to
+make room."""
 ITEM_BYTES: Final = 64
 """Each value in an answer is assumed to take this much memory in addition to its bytes."""
 
@@ -52,9 +55,11 @@ class SessionTable:
         return len(self._open)
 
     def open(self, drawn: int | None = None, owner: str = "") -> int:
-        """Open a session, and return its id. The id is derived from the client's random number
-        `drawn`, or is sequential without one. If the table is full, the least recently used session
-        expires."""
+        """Open a client session, which deduplicates retried writes, and return its id.
+
+        The id is derived from `drawn`, a random number that the client has chosen, or is sequential
+        if that is None. If there are too many sessions, the least recently used one expires.
+        """
         if len(self._open) >= SESSIONS_MAX:
             self._end(next(iter(self._open)))
         self._last += 1
@@ -72,9 +77,12 @@ class SessionTable:
             raise SessionExpired(f"user {user!r} has no such session")
 
     def retired(self, session: int, number: int) -> Answer:
-        """Answer a write in a session of feature level 1, after the store has left that level.
-        Return the stored answer if the write was applied before, and raise SessionExpired
-        otherwise."""
+        """Answer a write in an old session with a sequential id, which accepts no new writes once
+        the store has been upgraded from feature level 1.
+
+        Return the stored answer if this is a retry of a write that was applied before, and raise
+        SessionExpired otherwise.
+        """
         known, answers = self._open.get(session, (number + 1, {}))
         if number not in answers:
             raise SessionExpired(
@@ -83,9 +91,11 @@ class SessionTable:
         return answers[number]
 
     def once(self, session: int, number: int, arrived: int, apply: Callable[[], Answer]) -> Answer:
-        """Return the answer to a write, and call `apply` only for its first attempt.
+        """Apply the write with sequence number `number` of a client's session at most once, by
+        calling `apply`, and return its answer. Answers are stored for retries.
 
-        The client has received the answers below `arrived`, so they are dropped first. Then:
+        The client has received the answers to all writes numbered below `arrived`, so those are
+        dropped first. Then:
 
         | Case                               | Result                                        |
         |------------------------------------|-----------------------------------------------|
@@ -138,8 +148,9 @@ class SessionTable:
     # --- as a whole
 
     def captured(self) -> tuple[list[Any], list[tuple[int, int, Answer]]]:
-        """Return the table for a snapshot: the count and list of sessions, and all answers with
-        their session and number."""
+        """Return the client sessions as plain data for a snapshot. The first item has the number of
+        sessions ever opened, and the list of open ones. The second lists the stored answers, each
+        with its session id and its write's sequence number."""
         owners = self._owners
         sessions = [
             (session, known, owners[session]) if session in owners else (session, known)

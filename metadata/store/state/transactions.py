@@ -1,11 +1,16 @@
-"""This module applies reads, writes and transactions to a keyspace.
+"""This module applies reads, writes and transactions to the store's keys.
 
-Answers are plain data:
+Each operation's answer is plain data, in which a row is one version of a key as a tuple:
 
-    Range   [rows, more, count]        Put  the previous row or None
-    Delete  [count, previous rows]     Txn  [succeeded, answers]
+| Operation | Answer                                                                   |
+|-----------|--------------------------------------------------------------------------|
+| Range     | [rows, whether more keys follow, count of keys]                          |
+| Put       | the previous row, or None                                                |
+| Delete    | [count of deleted keys, previous rows]                                   |
+| Txn       | [whether the conditions held, answers of the operations that ran]        |
 
-Rows are a list, or a `results.RangeRows` if they are too large for a session to keep.
+Rows come as a list. If they are too large to be kept for a client's retry, they come as a
+`results.RangeRows`, which unpacks them on demand.
 """
 
 from __future__ import annotations
@@ -36,7 +41,8 @@ from metadata.store.state.rows import FIELDS, LEASE, VALUE, Row, deleted
 from metadata.store.state.sessions import ANSWER_BYTES_MAX, ITEM_BYTES
 
 ROW_BYTES: Final = (FIELDS + 1) * ITEM_BYTES
-"""`sessions.size` counts this many bytes for a row, in addition to its key and value."""
+"""Each row (one version of a key) in an answer is assumed to take this many bytes of memory, in
+addition to its key and value. This matches the estimate of `sessions.size`."""
 
 
 def perform(keys: Keyspace, operation: Operation) -> Any:

@@ -1,7 +1,7 @@
-"""This module restores and validates a state from a user's file, whose checksum only proves that
-the file is as it was written.
+"""This module loads the store's state from a backup file that a user supplies, and validates its
+content. The file's checksum detects damage, but does not prove that the content is valid.
 
-Members trust their own snapshots and their leader's, and skip this validation.
+Members skip this validation for their own Raft snapshots and their leader's, which they trust.
 """
 
 from __future__ import annotations
@@ -25,8 +25,9 @@ _WRONG_SHAPE: Final = (TypeError, LookupError, AttributeError, ArithmeticError, 
 writes."""
 _MANY: Final = 2**31
 _COUNTER: Final = Int(0, 2**63 - 2**40)
-"""This bound on counters leaves room for the jump of a restore, and for the life of the new
-store."""
+"""This schema bounds the counters in a backup file, such as the revision and the last session id.
+The bound is well below 2**63, because restoring raises counters by a large gap, and the new store
+keeps counting from there."""
 _HEAD: Final = tuple_of(
     revision=_COUNTER, session=_COUNTER, auth=BOOL, auth_revision=_COUNTER, changes=_COUNTER
 )

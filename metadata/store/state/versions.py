@@ -1,5 +1,9 @@
-"""This module keeps all packed versions of keys, numbered in the order of their writes. They are
-stored in short tuples, for the reasons that `index` gives."""
+"""This module keeps all versions of all keys in memory, each packed into one bytes object, and
+numbered in the order of their writes.
+
+The versions are stored in many short tuples, because one large dictionary or list would pause the
+event loop when it grows or when the garbage collector scans it.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +19,8 @@ CHUNK_MAX: Final = 56
 
 
 class Versions:
-    """This finds the packed versions of keys by their numbers, which start at 1."""
+    """This holds all versions of all keys, each packed as bytes, and looks them up by sequence
+    number. Versions are numbered from 1, in the order in which they were written."""
 
     __slots__ = ("_chunks", "_firsts", "_frozen", "_numbers", "_tail", "_tail_first", "next")
 
@@ -23,16 +28,20 @@ class Versions:
         self.next = 1
         self._chunks: list[Batch] = []
         self._numbers: list[Sequence[int]] = []
-        """This has the numbers of each chunk's versions."""
+        """The versions of keys are stored in short tuples (chunks). For each chunk, this lists the
+        sequence numbers of the versions in it."""
         self._firsts = array("Q")
-        """This has the lowest number that belongs to each chunk."""
+        """For each chunk (a short tuple of key versions), this has the lowest sequence number that
+        belongs to it, so that a binary search finds a version's chunk."""
         self._tail: list[bytes] = []
-        """The newest versions collect here, without gaps, until they become a chunk."""
+        """This list collects the newest versions of keys, which have consecutive sequence numbers.
+        At CHUNK_MAX items, it is converted to an immutable tuple, and a new list begins."""
         self._tail_first = 1
         self._frozen: Versions | None = None
 
     def add(self, packed: bytes) -> None:
-        """Store the version with the number `next`."""
+        """Append a packed version of a key. It gets the sequence number `self.next`, which then
+        rises by one."""
         self._tail.append(packed)
         self.next += 1
         if len(self._tail) == CHUNK_MAX:
@@ -45,8 +54,8 @@ class Versions:
         self._tail, self._tail_first, self._frozen = [], self.next, None
 
     def get(self, number: int) -> bytes | None:
-        """Return the version with a number below `next`, or None if it was removed or `number` is
-        0."""
+        """Return the packed version of a key that has this sequence number, or None if it was
+        removed or `number` is 0. The number must have been assigned already."""
         if number >= self._tail_first:
             return self._tail[number - self._tail_first]
         chunk = bisect_right(self._firsts, number) - 1
@@ -89,7 +98,8 @@ class Versions:
         return removed
 
     def _store(self, chunk: int, numbers: array[int], versions: Batch) -> None:
-        """Replace a chunk, and merge it with its neighbors if they are short."""
+        """Replace the tuple of key versions at index `chunk`, and merge it with its neighbors if
+        they are short. `numbers` are the sequence numbers of `versions`."""
         if versions:
             self._chunks[chunk], self._numbers[chunk] = versions, numbers
             self._merge(chunk + 1)
