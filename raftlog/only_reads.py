@@ -29,8 +29,9 @@ def only_reads(function: F) -> F:
 
 
 def mark_reads(module: str, *functions: str) -> None:
-    """Mark these functions of `module` as read-only. Compiled modules call this instead of using
-    the decorator `only_reads`, which would make their calls slow."""
+    """Mark these functions of `module` as changing no state, so that an unexpected exception in
+    them need not end the process. Modules that are compiled to C call this instead of using the
+    decorator `only_reads`, which would make their calls slow."""
     _marked.update([(module, function) for function in functions])
 
 

@@ -16,8 +16,9 @@ class TimeSlices:
     """Runs queued callbacks in order, for `slice_us` at a time and at least one, and then yields to
     the event loop.
 
-    The host runs several deferred calls before it serves connections and peers again. So all work
-    of one kind, such as the loading of coordinators' logs, shares one instance.
+    The loop may run several instances back to back before it serves connections and peers again, so
+    their times would add up. Therefore all work of one kind, such as the loading of coordinators'
+    logs, shares one instance.
     """
 
     def __init__(self, reactor: Reactor, slice_us: int = 0) -> None:

@@ -18,8 +18,8 @@ from raftlog.seams import Reactor, Timer
 
 
 class GuardedReactor:
-    """Wraps the host's reactor, so that an exception in any of the engine's callbacks stops the
-    engine. It implements `seams.Reactor`."""
+    """Wraps the event loop's interface (`seams.Reactor`) and implements it again, so that an
+    exception in any of the engine's callbacks stops the engine."""
 
     def __init__(self, reactor: Reactor, broken: Callable[[Exception], None]) -> None:
         """`broken(error)` is called with any exception that a callback raises."""

@@ -85,7 +85,8 @@ class Checkpoints:
             self.step(groups, self._serve)
 
     def step(self, groups: Iterable[Group], done: Callable[[], None]) -> None:
-        """Sync the files of these distinct groups, stage their checkpoints, and then call `done`.
+        """Sync the files of these distinct groups, add their checkpoints to the write-ahead log's
+        next group commit, and then call `done`.
 
         A group is skipped if it is removed or offline, or if its files are being replaced.
         """

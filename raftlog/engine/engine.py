@@ -290,7 +290,8 @@ class Engine:
         self._offline.note(group_id, reason)
 
     def after_durable(self, callback: Callable[[], None]) -> None:
-        """Call `callback` once everything staged in the write-ahead log so far is durable."""
+        """Call `callback` once all records that were added to the write-ahead log so far are
+        durable."""
         self._durable_callbacks.append(callback)
         self.request_flush()
 
@@ -576,8 +577,8 @@ class Engine:
             self.has_voted = len(voters_of(group.node.configuration)) > 1
 
     def _sync_now(self) -> None:
-        """Block until everything staged in the write-ahead log is durable. Call this before
-        deleting data that recovery relies on."""
+        """Block until all records that were added to the write-ahead log so far are durable. Call
+        this before deleting data that recovery relies on."""
         self.wal.write_round()
         self.wal.sync_job()()
 

@@ -80,7 +80,8 @@ class ReturningKeeper(GroupKeeper, Protocol):
 
 
 def open_groups(engine: Engine, recovered: Recovered, *keepers: GroupKeeper) -> None:
-    """Recover and start all groups of a data directory. The call blocks.
+    """Recover and start all groups of a data directory. Each of `keepers` opens and starts one kind
+    of group, such as the state machines. The call blocks.
 
     `engine` must be new, and its `wal` opened together with `recovered`. Raises Misconfigured for a
     group that belongs to no keeper, and CorruptLog, DiskFailed and OSError.

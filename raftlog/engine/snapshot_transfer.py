@@ -40,8 +40,9 @@ class SnapshotTransfer:
         resume: Callable[[Group, ReplicaId], None],
         stored: Callable[[Group, int], None],
     ) -> None:
-        """`sync_now` blocks until everything staged in the write-ahead log is durable. `resume` and
-        `stored` call `Node.resume` and `Node.stored` of a group."""
+        """`sync_now` blocks until all records added to the write-ahead log so far are durable.
+        `resume` tells a group's Raft core that a disk read has finished, and `stored` that a write
+        is durable."""
         self._wal = wal
         self._reactor = reactor
         self._reads = reads

@@ -44,8 +44,8 @@ _ROUND = Struct(">Q")
 _PROCESS = Struct(">16sqQ?")
 RECOVERY_CHARACTERS_MAX = 64
 _ITEMS_MAX = 64
-"""A hello may have this many CBOR values. That leaves room for fields of later releases, which are
-ignored."""
+"""A handshake message may have at most this many CBOR values. That leaves room for fields of later
+releases, which are ignored."""
 _DEPTH_MAX = 4
 _VERSION = Int(0, 2**31 - 1)
 _REPLICAS = Bytes(HELLO_BYTES_MAX)
@@ -83,8 +83,9 @@ _FIELDS = CborTable(
 
 
 class IncompatibleDirectory(PeerFault):
-    """Two directories of one cluster must not connect. The refusing side still sends its hello, so
-    that the other logs the reason too."""
+    """Two nodes of one cluster must not connect, because of the state of their data directories,
+    for example if only one has gone through a forced recovery. The refusing side still sends its
+    handshake message, so that the other logs the reason too."""
 
 
 class PeerProcess(NamedTuple):
@@ -143,8 +144,8 @@ class Hello(NamedTuple):
 
 
 def hello_of(properties: Properties, incarnation: int) -> Hello:
-    """Build the hello for the process that uses the directory with these `properties`.
-    `incarnation` was drawn when the process started."""
+    """Build the handshake message of this process from the `properties` of its data directory.
+    `incarnation` is the random id that the process drew when it started."""
     return Hello(
         properties.cluster_id,
         properties.replica,

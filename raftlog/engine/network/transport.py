@@ -1,5 +1,5 @@
-"""Defines the interface through which the engine sends frames to its peers. A host implements
-it."""
+"""Defines the interface through which the engine sends frames to its peers. It is implemented on
+real sockets, and on the simulated network."""
 
 from __future__ import annotations
 

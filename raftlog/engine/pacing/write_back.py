@@ -30,7 +30,8 @@ from raftlog.types import Role
 from raftlog.wal.wal import Wal
 
 UNSYNCED_BYTES = 1024 * 1024 * 1024
-"""An engine allows this many unsynced bytes, unless the host sets a limit that suits its memory."""
+"""By default, the groups' files may together have this many unsynced bytes before clients' writes
+are slowed down. The application can set a limit that suits the machine's memory instead."""
 UNDURABLE_BYTES = 32 * 1024 * 1024
 STEP_BYTES = 1024 * 1024
 """The limits on unsynced data are checked at least once for this many written bytes."""
