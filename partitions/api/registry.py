@@ -87,8 +87,8 @@ from raftlog.timeouts import Timeouts
 S = TypeVar("S")
 Q = TypeVar("Q", bound=wire.Request[wire.Response])
 Handler = Callable[[RequestContext, Any], Answer[Any]]
-"""This is a handler that is bound to its services. Its API key determines the types of request and
-response."""
+"""This is the type of an API handler whose first argument, the broker's services, is already bound.
+The types of its request and response depend on the API."""
 
 
 class ServedApi(NamedTuple, Generic[S]):
@@ -104,9 +104,9 @@ class ServedApi(NamedTuple, Generic[S]):
     advertised_first: int | None = None
     """This is the lowest version that ApiVersions advertises, if that differs from `first`."""
     overlaps: bool = False
-    """If true, a request may be handled while earlier ones of this API are pending, since they are
-    appended to the same logs in order. Other requests wait for all earlier ones of their
-    connection."""
+    """If true, a connection's requests of this API may be pipelined: one is handled while earlier
+    ones still wait for their responses. That is safe because they are appended to the logs in
+    order. Other requests wait for all earlier ones of their connection."""
 
     @property
     def advertised(self) -> api_versions.VersionRange:
@@ -345,19 +345,24 @@ READS = frozenset(
     for key, api in BY_KEY.items()
     if api.key.name.startswith(("DESCRIBE_", "LIST_")) or api.key.name.endswith("_DESCRIBE")
 ) | {ApiKey.FETCH, ApiKey.OFFSET_FETCH, ApiKey.OFFSET_FOR_LEADER_EPOCH, ApiKey.API_VERSIONS}
-"""These APIs never write to a Raft log. Only they get an error response after an unexpected
-exception, because for the others a client could take that to mean "not written"."""
+"""These APIs only read, and never write to a Raft log.
+
+If their handler raises an unexpected exception, the client gets an error response. For other APIs
+the connection is closed instead, because the client could take an error to mean that nothing was
+written.
+"""
 
 
 def bind(apis: list[ServedApi[S]], services: S) -> dict[int, Handler]:
-    """Bind a family's handlers to their services, and return them by API key. Bound methods are
-    used because they are fast to call."""
+    """Return the handlers of `apis` by API key, each with `services` bound as its first argument.
+    Bound methods are used because they are fast to call."""
     return {int(api.key): MethodType(api.handle, services) for api in apis}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SessionServices:
-    """This holds all that client connections use of the broker."""
+    """This bundles the parts of the broker that the code serving a client connection uses: the API
+    handlers, authentication, quotas and memory limits."""
 
     reactor: Reactor
     timeouts: Timeouts

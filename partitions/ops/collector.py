@@ -52,7 +52,8 @@ def prepare(sources: Sources, on_done: Callable[[], None]) -> Iterator[None]:
 
 
 def scrape(sources: Sources, *, openmetrics: bool) -> Iterator[bytes]:
-    """Yield the text of a scrape in pieces. The caller may run other tasks between two pieces."""
+    """Yield the text of the `/metrics` response in chunks. The caller may run other tasks between
+    two chunks, so that a large scrape does not block the event loop."""
     return pieces(TABLE, collect(sources), openmetrics=openmetrics)
 
 

@@ -13,7 +13,8 @@ from partitions.delays.replicas import DelayPartitions
 from raftlog.metrics.exposition import MetricRows, one
 
 TOPICS_MAX: Final = 1000
-"""At most this many delay topics get per-topic metrics in a scrape."""
+"""A scrape reports per-topic metrics for at most this many delay topics (topics that hold records
+until they are due): the first in alphabetical order."""
 
 
 def rows(delay_partitions: DelayPartitions) -> Iterator[MetricRows | None]:

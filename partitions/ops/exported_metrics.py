@@ -787,7 +787,8 @@ WORKER_STARTS = Metric(
     "restarted.",
 )
 WORKERS = Section("Several brokers on one machine", (WORKER_UP, WORKER_STARTS))
-"""The supervisor process of `broker.workers` exports these metrics; the brokers do not."""
+"""With the setting `broker.workers`, a supervisor process runs several brokers on one machine. That
+process exports these metrics; the brokers do not."""
 
 SECTIONS = (
     REQUESTS,

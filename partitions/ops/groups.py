@@ -25,7 +25,8 @@ GROUPS_MAX = 1000
 GROUP_ID_MAX = 255
 """A group whose id has more characters than this gets no per-group metrics."""
 OFFSETS_MAX = 5000
-"""A scrape lists at most this many committed offsets. Each takes four rows, with the aliases."""
+"""A scrape lists at most this many committed offsets of consumer groups. Each takes four samples,
+counting those exported under the names that other Kafka exporters use."""
 PAUSE_EVERY = 100
 """A scrape lets other tasks run each time it has read this many groups."""
 PAUSE_OFFSETS = 1000
@@ -55,8 +56,8 @@ class GroupTotals:
     states: dict[str, Counter[str]] = field(
         default_factory=lambda: {kind.name: Counter() for kind in ASSIGNED_KINDS}
     )
-    """This counts the groups in each state, for each protocol in which the broker assigns the
-    partitions."""
+    """For each kind of group whose assignments the broker computes (consumer, share and streams
+    groups), this counts the groups in each state."""
     members: dict[str, int] = field(default_factory=dict)
     """This maps a group id to its number of members, for at most GROUPS_MAX groups."""
     rebalances: dict[str, int] = field(default_factory=dict)
@@ -64,8 +65,9 @@ class GroupTotals:
     """This maps a group id to its total lag, including the partitions omitted from `positions`."""
     unknown_lags: int = 0
     positions: list[Position] = field(default_factory=list)
-    """This holds at most OFFSETS_MAX entries. A group that does not fit whole keeps the partitions
-    in which it committed first."""
+    """This lists the committed offset and the lag of each consumer group in each partition, up to
+    `OFFSETS_MAX` entries. Of the group that reaches the limit, the partitions in which it committed
+    first are kept."""
     left_out: dict[str, int] = field(default_factory=dict)
 
 
@@ -156,9 +158,11 @@ def _read_offsets(
     coordinators: list[GroupCoordinator],
     into: GroupTotals,
 ) -> Iterator[None]:
-    """Add each consumer group's offsets and lag to `into`, yielding after each offset and group.
+    """Add each consumer group's committed offsets and lag to `into`. The generator yields after
+    each offset and each group, so that other tasks can run.
 
-    The groups in `first` get per-group metrics, and are read first, in alphabetical order.
+    The groups in `first` get metrics of their own, and are read first, in alphabetical order. The
+    lag of all other groups is summed.
     """
     others = ((g, each) for each in coordinators for g in each.ids() if g not in into.members)
     for group_id, coordinator in chain(first, others):

@@ -75,10 +75,12 @@ class HighWatermarks:
     def ask(
         self, groups: Set[int], on_done: Callable[[], None], with_start: Set[int] = frozenset()
     ) -> None:
-        """Refresh the high watermarks of the partitions in `groups`, then call `on_done`.
+        """Fetch the high watermarks of the partitions with the Raft group ids `groups` from other
+        brokers into the cache, and then call `on_done`.
 
         All other partitions are evicted from the cache. For those in `with_start`, the log start
-        offset is fetched too. If a refresh is already running, `on_done` only waits for that one.
+        offset is fetched too. If an earlier call is still fetching, nothing new is fetched, and
+        `on_done` runs when that call finishes.
         """
         self._waiting.append(on_done)
         if self._unanswered:

@@ -8,9 +8,11 @@ from raftlog.disk.properties import Properties
 
 
 class BrokerMembership(msgspec.Struct, frozen=True):
-    """The JSON response at `/cluster`, which identifies a broker and the cluster it belongs to.
+    """This is the JSON body of the admin port's `/cluster`, which identifies a broker and the
+    cluster that it belongs to.
 
-    A container that still waits with an empty volume sends it too.
+    A broker's container sends it even before it has joined a cluster, while its data directory is
+    still empty.
     """
 
     node_id: int

@@ -72,9 +72,10 @@ def of_coordinators(image: MetadataImage, setting: Callable[[str], int]) -> Iter
 
 
 def of_listeners(image: MetadataImage) -> Iterator[HealthWarning]:
-    """Warn about live brokers that advertise the same host and port.
+    """Warn about live brokers that advertise the same host and port, since clients can reach only
+    one of them.
 
-    Loopback addresses are exempt, because each machine has its own.
+    Loopback addresses are exempt, because brokers on different machines can each use the same one.
     """
     nodes: dict[tuple[str, int], set[int]] = {}
     for broker in image.unfenced():

@@ -1,7 +1,7 @@
 """Counts requests, bytes, errors and latency for each Kafka API, over all connections.
 
-Counting costs two additions when a request arrives. Its response costs a scan of the error codes,
-two additions, and two more for the histogram. A scrape reads these integers directly.
+The counters are plain integers, which a metrics scrape reads directly. Updating them is cheap: a
+request costs two additions, and its response four additions and a scan for error codes.
 """
 
 from __future__ import annotations

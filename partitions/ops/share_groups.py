@@ -23,13 +23,14 @@ from partitions.ops.sources import Sources
 from raftlog.metrics.exposition import MetricRows, Row
 
 PARTITIONS_MAX = 2000
-"""At most this many pairs of share group and partition get metrics, of five rows each. The first in
-the order of the group ids are chosen."""
+"""A scrape reports per-partition metrics for at most this many pairs of share group and partition:
+the first in the order of the group ids. Each pair takes five samples."""
 PAUSE_EVERY = 200
 
 
 class Window(NamedTuple):
-    """The counts of the records that a share group has in flight in a partition led here."""
+    """This counts a share group's in-flight records in one partition that this broker leads, for
+    the metrics."""
 
     locked: int
     redelivered: int
@@ -37,7 +38,8 @@ class Window(NamedTuple):
 
 
 Windows = dict[tuple[str, str, str], Window]
-"""The key is the share group's id, the topic's name and the partition's number."""
+"""This maps a share group's id, a topic's name and a partition's number to the counts of the
+group's in-flight records in that partition."""
 
 
 @dataclass

@@ -33,16 +33,17 @@ if TYPE_CHECKING:
     from metadata.store.member import StoreMember
 
 PARTITIONS_MAX = 2000
-"""Only this many partitions, the first by topic and number, get per-partition metrics. Each takes
-about fifteen rows."""
+"""A scrape reports per-partition metrics for only this many partitions, the first by topic name and
+partition number. Each takes about fifteen samples."""
 TOPICS_MAX = 1000
 PAUSE_EVERY = 100
-"""A scrape lets other tasks run each time it has read this many partitions."""
+"""A metrics scrape lets the event loop run other tasks each time it has collected the state of this
+many partitions."""
 
 
 class ConnectionStatistics(NamedTuple):
-    """The figures of a broker's client connections, fetch sessions and dead letters, for a
-    scrape."""
+    """These are the values that a metrics scrape reports about a broker's client connections, its
+    fetch sessions, and the records that its share groups write to dead-letter topics."""
 
     connections: int
     accepted: int
@@ -106,8 +107,8 @@ class Sources:
 
 
 class ReplicaStatistics(NamedTuple):
-    """The state of one local replica at a scrape. Offsets and bytes are as in
-    `PartitionReplica`."""
+    """This is the state of one of this broker's replicas at the time of a metrics scrape. Its
+    offsets and sizes in bytes are those that `PartitionReplica` reports."""
 
     topic: str
     partition: int

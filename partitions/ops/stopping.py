@@ -12,16 +12,17 @@ from partitions.stop_risks import by_reason
 
 PATH: Final = "/can-stop"
 IGNORE: Final = "ignore-unreplicated"
-"""With this query parameter, Raft groups that have too few replicas to spare one are listed, but do
-not prevent the stop."""
+"""With this query parameter, `/can-stop` allows a broker's stop despite Raft groups that are too
+small to survive the loss of any replica. Such groups are still listed."""
 WITH: Final = "with"
 """`with=ID` in the query names another broker that stops at the same time."""
 WORKER: Final = "worker"
-"""`worker=ID` in the query names another broker on the same machine, which can only be stopped
-together with this broker."""
+"""`worker=ID` in the query of `/can-stop` names another broker on the same machine, which can only
+be stopped together with this broker."""
 RESERVE: Final = "reserve"
-"""`reserve=TICKET` in the query also reserves the stop for this broker. The ticket
-(`raftlog.disk.tickets`) proves that the caller runs in the broker's container."""
+"""With `reserve=TICKET` in the query, `/can-stop` also reserves the right to stop for this broker.
+The ticket is a number (`raftlog.disk.tickets`) which proves that the caller runs in the broker's
+container."""
 _TICKET: Final = re.compile(r"[0-9]{1,18}")
 _OTHER: Final = re.compile(r"[a-z]+=([0-9]{1,10})")
 
@@ -41,9 +42,11 @@ def nodes_of(node: int, query: str, names: Container[str] = (WITH, WORKER)) -> l
 
 
 def ticket_of(query: str) -> int | None:
-    """Return the ticket of `reserve=`, or None if the query does not request a reservation.
+    """Return the number given as `reserve=` in a `/can-stop` query, or None if there is no such
+    parameter.
 
-    Raises ValueError with a message for the client if the ticket is malformed.
+    This ticket proves that the caller runs in the broker's container, and so may reserve the
+    broker's stop. Raises ValueError with a message for the client if it is malformed.
     """
     for each in query.split("&"):
         name, _, ticket = each.partition("=")
@@ -58,7 +61,12 @@ def ticket_of(query: str) -> int | None:
 
 
 def can_stop(risks: list[StopRisk], query: str) -> bool:
-    """Return whether the broker may stop: there is no risk, or the query ignores all of them."""
+    """Return whether the broker may be stopped, which is the case if there are no `risks` to the
+    availability of Raft groups.
+
+    If the HTTP query has `ignore-unreplicated`, groups that are too small to survive the loss of
+    any replica do not count.
+    """
     is_lenient = not {IGNORE, f"{IGNORE}=true"}.isdisjoint(query.split("&"))
     return all(is_lenient and risk.cause is RiskCause.TOO_FEW_REPLICAS for risk in risks)
 

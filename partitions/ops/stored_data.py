@@ -16,9 +16,10 @@ _C, _G = MetricKind.COUNTER, MetricKind.GAUGE
 
 
 class ScrubStatistics(NamedTuple):
-    """The progress of the scrub, which verifies stored data in the background.
+    """This is the progress of the scrub, the background task that verifies a broker's stored data.
 
-    The fields must stay in the order of the metrics in `_SCRUB`.
+    The fields must stay in the order of the metric definitions in `_SCRUB`, with which they are
+    paired by position.
     """
 
     read_bytes: int = 0

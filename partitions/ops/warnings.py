@@ -1,4 +1,5 @@
-"""Words the health warnings of a running broker, for `quorate cluster status` and the metrics."""
+"""Builds the health warnings of a running broker, which `quorate cluster status` and the metrics
+report."""
 
 from __future__ import annotations
 
@@ -26,8 +27,8 @@ SHARE_GROUPS_MAX = 20
 
 
 def of_idle_delays(topics: Iterable[str]) -> Iterator[HealthWarning]:
-    """Warn about ordinary topics that receive records with a delay, as if they were delay
-    topics."""
+    """Warn about `topics` that receive records with a delay header although they are not delay
+    topics. Nothing delivers such records to the topic for which they were meant."""
     for topic in topics:
         yield HealthWarning(
             HealthCause.IDLE_DELAY,

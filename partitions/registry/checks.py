@@ -40,15 +40,17 @@ class SchemaDraft(NamedTuple):
     """A schema as a client submits it to the registry, before it is parsed."""
 
     text: str
-    """An empty text stands for the schema of the subject's latest version."""
+    """This is the submitted schema's text. If it is empty, the subject's latest schema is reused,
+    which lets a client change only the metadata."""
     type: str = "AVRO"
     references: tuple[SchemaReference, ...] = ()
     metadata: Metadata | None = None
     id: int = -1
     """An import gives the id that the schema must get. With -1, the registry chooses the id."""
     version: int = 0
-    """This is the version number that the schema must get, or 0 for any. LATEST requests the next
-    number, unless the latest version is equal to the schema."""
+    """This is the version number that the client requests for the schema, or 0 to let the registry
+    choose. With LATEST, the schema gets the next number, unless it equals the subject's latest
+    version."""
     normalize: bool = False
 
     @property
@@ -64,12 +66,14 @@ class Basis(NamedTuple):
     """
 
     versions: list[SubjectVersion]
-    """These are all versions of the subject, including the soft-deleted ones."""
+    """These are all versions of the subject under which the schema was submitted, including the
+    soft-deleted ones."""
     next_version: int
     config: Config
     mode: str
     referenced: list[tuple[SchemaReference, SubjectVersion]]
-    """This pairs each reference of the submitted schema with the version that it points to."""
+    """This pairs each of the submitted schema's references to other schemas with the registered
+    subject version that it points to."""
     context: str
 
     @classmethod
@@ -105,8 +109,8 @@ class ParsedDraft(NamedTuple):
     """This is the value to store, still without a new id and without inherited metadata."""
     is_normalized: bool
     spellings: list[str]
-    """These are the texts under which our releases and other registries would store this schema,
-    with the closest match first."""
+    """These are the differently formatted texts under which this schema may already be stored, by
+    any release of this registry or by another registry. The closest match comes first."""
 
 
 def _target(state: RegistryState, context: str, reference: SchemaReference) -> SubjectVersion:
@@ -180,9 +184,11 @@ def formatted(state: RegistryState, schema: StoredSchema, name: str) -> str:
 
 
 def parse(state: RegistryState, basis: Basis, draft: SchemaDraft, *, is_new: bool) -> ParsedDraft:
-    """Parse a submitted schema with its references, or raise RegistryRefusal if it is invalid.
+    """Parse the schema that a client has submitted, with the schemas that it references. Raise
+    RegistryRefusal if it is invalid.
 
-    With `is_new`, it must also pass the strict validation that registered schemas are exempt from.
+    With `is_new`, the schema is about to be registered, and must also pass stricter checks, unless
+    the config has `validateNewSchemas=false`.
     """
     if len(draft.text.encode()) > SCHEMA_BYTES_MAX:
         text = f"The schema is too large: the limit is {SCHEMA_BYTES_MAX} bytes."
@@ -245,9 +251,11 @@ def _parsed(
 def find_text(
     basis: Basis, draft: SchemaDraft, among: Sequence[SubjectVersion]
 ) -> SubjectVersion | None:
-    """Return the latest version in `among` with exactly the draft's text, or None.
+    """Return the latest subject version in `among` whose stored text is exactly the submitted
+    schema's text, or None.
 
-    Nothing is parsed, because another registry may have accepted a schema that we cannot parse.
+    Nothing is parsed, because the stored schema may come from another registry that accepted a text
+    which this one cannot parse.
     """
     given = SchemaValue(
         id=draft.id,
@@ -298,10 +306,11 @@ def find(
 def other_layouts(
     state: RegistryState, draft: SchemaDraft, new: ParsedDraft, known: Sequence[StoredSchema]
 ) -> list[str]:
-    """Return the text of a stored Protobuf schema that equals `new` in another layout, if any.
+    """Search the stored schemas `known` for a Protobuf schema that equals `new` but is formatted
+    differently. Return its text in a list, or an empty list.
 
-    The list has at most one text. Each registry lays out .proto files in its own way, so
-    `ParsedDraft.spellings` cannot predict the text.
+    The search is needed because each registry formats .proto files in its own way, so the text that
+    another registry has stored cannot be predicted.
     """
     if draft.type != "PROTOBUF" or draft.id >= 0:
         return []
@@ -324,10 +333,11 @@ def other_layouts(
 
 
 def _has_same_context(value: SchemaValue, schema: StoredSchema) -> bool:
-    """Return whether two schemas have the same type, references and metadata.
+    """Return whether a submitted schema (`value`) and a stored one agree in all but their texts: in
+    type, references and metadata.
 
-    A `value` without metadata matches any, because it would inherit it. An Avro `value` without
-    references matches any references, because it may define the referenced types inline.
+    A `value` without metadata matches any metadata, because it would inherit it. An Avro `value`
+    without references matches any references, because it may define the referenced types inline.
     """
     is_whole = schema.type == "AVRO" and not value.references
     return (
@@ -345,9 +355,11 @@ def _plain(metadata: Metadata | None) -> tuple[object, ...]:
 
 
 def _spellings(state: RegistryState, schema: StoredSchema) -> tuple[bytes, ...]:
-    """Return the cached digests of a stored schema: three from `_digests` for each of its forms.
+    """Return the hashes of a stored schema's canonical, normalized and key-sorted texts, computing
+    and caching them at the first call.
 
-    Digests are compared because another registry or release may have formatted the text
+    An Avro schema with references has three more, with the references inlined. Schemas are compared
+    by these hashes, because another registry or release may have formatted the stored text
     differently.
     """
     if not schema.spellings:
@@ -377,7 +389,8 @@ def _digests(schema: formats.ParsedSchema, *, is_sorted: bool) -> list[bytes]:
 
 
 def with_latest_schema(state: RegistryState, subject: str, draft: SchemaDraft) -> SchemaDraft:
-    """Fill in the subject's latest schema if the draft has no text, and so only changes
+    """Return the submitted schema `draft`, with the text, type and references of the subject's
+    latest version if its own text is empty. Clients submit an empty text to change only the
     metadata."""
     if draft.text:
         return draft
@@ -390,9 +403,11 @@ def with_latest_schema(state: RegistryState, subject: str, draft: SchemaDraft) -
 
 
 def completed(basis: Basis, draft: SchemaDraft, new: ParsedDraft) -> SchemaValue:
-    """Return the value to store for a new version, with metadata and rules from the latest one.
+    """Return the record value to store for a subject's new version: the parsed schema `new`, plus
+    the metadata and rule set that it inherits from the subject's latest version.
 
-    Metadata in the draft takes precedence, and an imported schema inherits nothing.
+    Metadata that the client has submitted takes precedence, and an imported schema (one with a
+    given id) inherits nothing.
     """
     if draft.id >= 0:
         return new.value

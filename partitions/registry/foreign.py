@@ -28,21 +28,24 @@ _TOKEN: Final = re.compile(
 
 
 class LiveKeys:
-    """Tracks the record keys that a deletion must write tombstones for, in a topic of mixed origin.
+    """Tracks the different byte strings that `_schemas` has as the key of one schema version,
+    config or mode, because other registries serialize keys differently.
 
-    An entity (a version, config or mode) is only tracked once the log has a record of it with a key
-    that differs from ours, or a record that had no effect.
+    A deletion must write a tombstone for each of them. To save memory, tracking begins only at a
+    record whose key differs from this registry's, or that had no effect.
     """
 
     def __init__(self) -> None:
         self._live: dict[RegistryEntity, set[bytes]] = {}
         self.unsettled: dict[RegistryEntity, None] = {}
-        """Compaction could change these entities, because the log still has a record of each that
-        is not in effect. The dict serves as an ordered set."""
+        """These are the schema versions and settings that need a repair: `_schemas` still has an
+        ignored or overridden record of each, which log compaction could bring into effect. The dict
+        serves as an ordered set."""
 
     def note(self, entity: RegistryEntity, key: bytes, *, has_value: bool, existed: bool) -> None:
-        """Track a record that has taken effect. `existed` tells whether its entity existed
-        before."""
+        """Remember the serialized `key` of a `_schemas` record that has set `entity` (a schema
+        version or a setting), or forget the key if the record is a tombstone. `existed` tells
+        whether the entity existed before the record."""
         self.unsettled.pop(entity, None)
         if entity not in self._live and key == records.key_of(entity):
             return
@@ -59,7 +62,8 @@ class LiveKeys:
             del self._live[entity]
 
     def note_void(self, entity: RegistryEntity, key: bytes | None, *, existed: bool) -> None:
-        """Track a record that had no effect, and mark its entity as needing repair.
+        """Remember the key of a `_schemas` record that had no effect, and mark `entity` (the schema
+        version or setting that it is about) as needing a repair before compaction.
 
         `key` is None if the entity was removed without a tombstone.
         """
@@ -67,7 +71,8 @@ class LiveKeys:
         self.unsettled[entity] = None
 
     def tombstones(self, entity: RegistryEntity) -> list[Record]:
-        """Return a tombstone for our own key of the entity, and for each other key that it has."""
+        """Return the tombstones that delete a schema version or setting from `_schemas`: one with
+        the key as this registry serializes it, and one for each other serialization in the log."""
         keys = self._live.get(entity, set()) | {records.key_of(entity)}
         return [Record(key=key, value=None) for key in sorted(keys)]
 
@@ -76,29 +81,41 @@ class LiveKeys:
 
 
 class Races:
-    """Finds the records that Redpanda's registry ignores because their writer lost a race.
+    """Finds the records of `_schemas` that Redpanda's schema registry ignores, because a concurrent
+    writer came first.
 
-    A record has won if its `seq` is higher than that of every earlier record.
+    Redpanda puts the offset that it expects for a record into the key, as `seq`. A record has won
+    its race, and counts, if its `seq` is higher than that of every earlier record.
     """
 
     def __init__(self) -> None:
         self._highest = -1
         self._winners: dict[int, int] = {}
-        """This maps the `seq` of each record that won its race to a hash of the record."""
+        """This maps the `seq` (the offset that Redpanda's writer expected) of each accepted
+        Redpanda record to a hash of the record, so that duplicates can be recognized."""
         self.lost_versions: dict[RegistryEntity, tuple[SchemaValue, Record]] = {}
-        """These are the schema versions whose last record in the log lost its race."""
+        """These are the schema versions whose last record in `_schemas` is one that Redpanda's
+        registry ignored, because a concurrent writer came first."""
         self.lost_deletions: set[bytes] = set()
-        """These are the keys of the subject soft-deletion records that lost their race."""
+        """These are the keys of the DELETE_SUBJECT records in `_schemas` that Redpanda's registry
+        ignored, because a concurrent writer came first."""
 
     def is_first(self, seq: int, record: Record) -> bool:
-        """Return whether a record won its race. Call this once for each record with a value."""
+        """Return whether a record that Redpanda's registry wrote counts: its `seq` (the offset that
+        its writer expected) must be higher than all earlier ones, or a concurrent writer came
+        first.
+
+        Call this once for each record that is not a tombstone, in the order of the log.
+        """
         if seq <= self._highest:
             return False
         self._highest, self._winners[seq] = seq, hash((record.key, record.value))
         return True
 
     def is_copy(self, seq: int, record: Record) -> bool:
-        """Return whether a record duplicates an earlier winner, as a mirror's retry can cause."""
+        """Return whether a record of Redpanda's registry is an exact duplicate of an accepted one
+        with the same `seq`. A tool that mirrors the topic can write such duplicates when it
+        retries."""
         return self._winners.get(seq) == hash((record.key, record.value))
 
 

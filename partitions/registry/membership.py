@@ -51,8 +51,8 @@ def belongs(
 
 
 def _has_name(schema: StoredSchema, candidates: set[str]) -> bool:
-    """Return whether a candidate is the schema's Avro name, JSON title or a Protobuf message
-    name."""
+    """Return whether the schema defines one of the names in `candidates`: as its full Avro name, as
+    its JSON Schema title, or as the name of one of its Protobuf messages."""
     text = schema.value.schema
     if schema.type != "PROTOBUF":
         return _name_of(text, is_avro=schema.type == "AVRO") in candidates

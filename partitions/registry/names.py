@@ -44,10 +44,11 @@ def within(context: str, given: str) -> str:
 
 
 def to_ask(referrer: str, given: str) -> str:
-    """Return the subject that a client must request for a reference from the subject `referrer`.
+    """Return the subject name under which a client can fetch a referenced schema. `given` is the
+    subject in the reference, and `referrer` is the subject of the schema that has the reference.
 
-    Unlike `within`, this keeps an explicit default context, because the client's URL may imply
-    another.
+    A name without a context (a namespace of subjects) gets the referrer's. Unlike in `within`, an
+    explicit default context is kept, because the client's URL may imply another.
     """
     return given if given.startswith(_START) else joined(context_of(referrer), given)
 

@@ -35,8 +35,12 @@ Lock = AbstractAsyncContextManager[Any]
 """This is an async lock that must admit its waiters in the order of their arrival."""
 
 RECENT_S: Final = 0.1
-"""For this many seconds after a catch-up began, lookups by schema id are answered from memory. The
-writer delays the acknowledgement of a deletion by as much."""
+"""For this many seconds after the reader began to read `_schemas` to its end, lookups by schema id
+are answered from memory without reading again.
+
+A deletion is acknowledged only after the same delay, so that no instance serves the deleted schema
+afterwards.
+"""
 SILENCE_S: Final = 1.0
 """Lookups by schema id stop waiting for the brokers once these have not answered for this many
 seconds."""
@@ -69,8 +73,9 @@ class RegistryReader:
         self.position = -1
         """This is the offset of the next record to read, or -1 before the first fetch."""
         self.changes = 0
-        """This rises with each applied batch and each restart from the log's beginning, so callers
-        can detect that the state has changed."""
+        """This counter rises with each batch of `_schemas` that is applied, and whenever the topic
+        is reread from its beginning. Callers compare it to detect that the registry's state has
+        changed."""
         self.awaited: int | None = None
         """The writer sets this to the offset of a batch that it has produced. The reader resets it
         to None when it applies that batch, which proves that the batch was committed."""
@@ -80,31 +85,37 @@ class RegistryReader:
         self._tombstones_s = tombstones_s
         self._reasons_kept = reasons_kept
         self._filling = self.state
-        """Fetched records are applied to this state. It differs from `state` only while the log is
-        read from its start, so that requests never see a half-read log."""
+        """This is the `RegistryState` to which fetched records are applied. Normally it is `state`.
+        While `_schemas` is read from its beginning, it is a separate object, so that requests never
+        see a half-read log."""
         self._topic_id: bytes | None = None
         self._begun = self._ended = 0
         self._failure: ClientError | None = None
         self._current_s = -inf
-        """The state includes every record that was committed before this time."""
+        """The registry's in-memory state includes every record of `_schemas` that was committed
+        before this time, in seconds."""
         self._read_s = self._now_s()
-        """At this time, the reader last reached the end of the log, or restarted from its
-        beginning."""
+        """This is the time at which the reader last reached the end of `_schemas`, or restarted
+        from its beginning. If that is too long ago, compaction may have removed tombstones that it
+        has not seen."""
         self._unanswered_s = inf
-        """The first catch-up since the last successful one began at this time; infinity if none
-        has."""
+        """Since this time, the reader has tried without success to read `_schemas` to its end. It
+        is infinity if the last attempt succeeded, and no new one has begun."""
 
     @property
     def may_answer_by_id(self) -> bool:
-        """Return whether a lookup by schema id may be answered from memory, without a catch-up.
+        """Return whether a lookup by schema id may be answered from memory, without first reading
+        the newest records of `_schemas`.
 
-        It may if the state is fresh enough, or if the brokers are unreachable.
+        It may if they were read within the last `RECENT_S` seconds, or if the brokers are
+        unreachable.
         """
         return self._now_s() < self._current_s + RECENT_S or self.is_cut_off
 
     @property
     def is_cut_off(self) -> bool:
-        """Return whether catch-ups have gone without success for longer than SILENCE_S."""
+        """Return whether the brokers count as unreachable, because attempts to read `_schemas` to
+        its end have not succeeded for more than `SILENCE_S` seconds."""
         return self._now_s() > self._unanswered_s + SILENCE_S
 
     async def current(self, patience_s: float = PATIENCE_S) -> RegistryState:

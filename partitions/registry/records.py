@@ -70,7 +70,8 @@ class Key(Struct):
     """Only Redpanda writes this field: it is the offset that the writer expected for the record."""
 
     def entity(self) -> RegistryEntity | None:
-        """Return what the record sets or deletes, or None for an event such as DELETE_SUBJECT."""
+        """Return the schema version, config, mode or context that a record with this key sets or
+        deletes. Return None for other kinds of records, such as DELETE_SUBJECT."""
         if self.keytype == "SCHEMA":
             return RegistryEntity("SCHEMA", self.subject, self.version)
         if self.keytype in ("CONFIG", "MODE"):
@@ -161,7 +162,8 @@ class DeleteSubjectValue(Struct):
 
 
 class IdMarker(Struct, rename="camel"):
-    """The value of the record that prevents the reuse of deleted schemas' ids, up to `max_id`."""
+    """This is the value of a `_schemas` record that stores the highest schema id assigned so far,
+    `max_id`, so that the ids of deleted schemas are not reused."""
 
     max_id: Id
 
@@ -192,7 +194,8 @@ def schema(subject: str, version: int, value: SchemaValue | None) -> Record:
 
 
 def context(name: str, *, exists: bool) -> Record:
-    """Return the record that declares a context, or its tombstone if `exists` is false."""
+    """Return the `_schemas` record that declares a context (a namespace of subjects and schema
+    ids), or that record's tombstone if `exists` is false."""
     value = {"tenant": _TENANT, "context": name} if exists else None
     return _record(RegistryEntity("CONTEXT", name), value)
 
@@ -219,8 +222,9 @@ def delete_subject(subject: str, up_to: int) -> Record:
 
 
 def id_marker(context_name: str, max_id: int) -> Record:
-    """Return the record that keeps a context's ids up to `max_id` used after schemas are
-    deleted."""
+    """Return the `_schemas` record that stores `max_id`, the highest schema id assigned in a
+    context (a namespace of subjects). It keeps ids from being reused after their schemas are
+    deleted and compacted away."""
     key: dict[str, object] = {"magic": 0, "keytype": "NOOP"}
     if context_name != names.DEFAULT:
         key["subject"] = names.joined(context_name)

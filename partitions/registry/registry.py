@@ -32,12 +32,14 @@ UNSUPPORTED_SETTINGS: Final = (
     "overrideRuleSet",
     "validateFields",
 )
-"""A topic from another registry may contain these settings. A subject that has one accepts no new
-versions, because they would not be what its owners expect."""
+"""These are settings of Confluent's registry that this one does not implement, but may find in a
+`_schemas` topic that it takes over. A subject that has one accepts no new versions, because they
+would be stored without the effect that its owners expect."""
 
 
 class Host(Protocol):
-    """The locks and threads that the event loop provides to a registry instance."""
+    """This is the interface through which a schema registry instance gets async locks and worker
+    threads from the event loop that it runs on."""
 
     def lock(self) -> Lock:
         """Return a new async lock that admits its waiters in order."""
@@ -57,7 +59,8 @@ class Registered(NamedTuple):
 
 
 class _Outdated(Exception):
-    """The subject has changed since the schema was checked."""
+    """This is raised when a subject has changed between the checks of a new schema and the write,
+    so the registration must start over."""
 
 
 class RegistryInstance:
@@ -138,9 +141,11 @@ class RegistryInstance:
         return await self._host.blocking(partial(checks.formatted, self.reader.state, schema, name))
 
     async def before_change(self) -> RegistryState:
-        """Return the current state for a request that is going to write.
+        """Read `_schemas` to its end, and return the registry's state, for a request that is going
+        to make a change.
 
-        If that fails, the error tells the client that nothing was changed.
+        If the read fails, raise a RegistryRefusal whose message tells the client that nothing was
+        changed.
         """
         try:
             return await self.reader.current()
@@ -194,7 +199,12 @@ class RegistryInstance:
     async def _register(
         self, subject: str, draft: SchemaDraft, searched: Basis, deadline_s: float
     ) -> Registered | None:
-        """Check and write a new version once. Return None if the subject changed, or time is up."""
+        """Make one attempt to register a schema: check it, and write it as the subject's new
+        version.
+
+        Return None if the subject changed between the checks and the write, or if `deadline_s` has
+        passed.
+        """
         if self._now_s() > deadline_s:
             return None
         state = self.reader.state
@@ -227,7 +237,8 @@ class RegistryInstance:
 
 
 def _may_be_repeated(basis: Basis, draft: SchemaDraft) -> list[SubjectVersion]:
-    """Return the existing versions that make this registration a repeat if they have its schema."""
+    """Return the subject's existing versions to compare a submitted schema with. If one of them has
+    the same schema, the registration returns that version instead of creating a new one."""
     return [
         each
         for each in (basis.alive[-1:] if draft.version == LATEST else basis.alive)
@@ -256,10 +267,11 @@ def _check_permitted(state: RegistryState, subject: str, basis: Basis, draft: Sc
 def _checked(
     state: RegistryState, subject: str, basis: Basis, draft: SchemaDraft, known: list[StoredSchema]
 ) -> tuple[SchemaValue, list[str]]:
-    """Validate a new version and check its compatibility, or raise RegistryRefusal.
+    """Validate a schema that is to be registered, and check its compatibility with the subject's
+    versions, or raise RegistryRefusal. An imported schema (one with a given id) is only parsed.
 
-    Returns the value to store, and the other texts under which the schema may already be stored. An
-    import is only parsed.
+    Returns the record value to store, and the differently formatted texts under which the same
+    schema may already be stored.
     """
     is_import = draft.id >= 0
     new = checks.parse(state, basis, draft, is_new=not is_import)

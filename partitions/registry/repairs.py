@@ -17,11 +17,13 @@ from partitions.registry.records import RegistryEntity
 from partitions.registry.state import RegistryState
 
 BYTES: Final = 256 * 1024
-"""Repair records are written in transactions of about this many bytes."""
+"""One transaction writes about this many bytes of repair records, which keep log compaction from
+bringing ignored records of `_schemas` into effect."""
 
 
 def due(state: RegistryState) -> list[Record]:
-    """Return the next batch of records that let compaction remove ineffective ones from the log.
+    """Return the next records to write to `_schemas`, so that compaction removes the records that
+    the registry ignores, instead of bringing them into effect.
 
     Writing them does not change the registry's answers. An empty list means that nothing needs
     repair.
@@ -60,11 +62,13 @@ def _present(state: RegistryState, entity: RegistryEntity) -> list[Record]:
 
 
 def completed(state: RegistryState, written: Sequence[Record], *, deletes: bool) -> list[Record]:
-    """Return a change's records together with those that keep it correct after compaction.
+    """Return the records of a registry change (`written`), plus the extra records that keep the
+    change correct after `_schemas` is compacted.
 
-    - An id marker comes first if the log could otherwise forget a context's highest id.
-    - A version's record is preceded by tombstones for skipped records that claim the same id, which
-      would take over the id once the version's earlier record is compacted away.
+    - A record with a context's highest schema id comes first, if the log could otherwise forget
+      that id.
+    - A schema version's record is preceded by tombstones for ignored records that have the same
+      schema id. Those would take over the id once the version's earlier record is compacted away.
     - Each tombstone is repeated for every serialization of its key that the log has.
     """
     found = [

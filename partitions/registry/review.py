@@ -15,12 +15,13 @@ from partitions.registry.registry import UNSUPPORTED_SETTINGS
 from partitions.registry.state import RegistryState
 
 SKIPPED_MAX: Final = 10_000
-"""A review names at most this many skipped records: the last ones in the log."""
+"""The report on another registry's `_schemas` topic lists at most this many records that this
+registry would skip: the last ones in the log."""
 
 
 class RegistryFinding(NamedTuple):
-    """A problem with a record or subject that its owners should know before they switch
-    registries."""
+    """This is a record or subject in another registry's `_schemas` topic that this registry would
+    skip or support only in part. Operators should know of it before they switch registries."""
 
     kind: str
     """The kind is `skipped` for an unusable record, `ignored` if the other registry ignored the
@@ -45,7 +46,9 @@ async def read(client: Client, topic: str, patience_s: float) -> RegistryState:
 
 
 def findings(state: RegistryState) -> Iterator[RegistryFinding]:
-    """Yield every problem of the loaded state. This parses all schemas, so it blocks."""
+    """Yield every record, setting and schema that this registry would skip or support only in
+    part, given the `state` loaded from another registry's topic. This parses all schemas, so it
+    blocks."""
     for offset, subject, reason, is_void in state.reasons:
         yield RegistryFinding("ignored" if is_void else "skipped", offset, subject, reason)
     if unnamed := state.skipped - len(state.reasons):

@@ -41,7 +41,8 @@ class StoredSchema(Struct, eq=False):
     one."""
 
     value: SchemaValue
-    """In this value, the fields `subject`, `version` and `deleted` are unset, because many versions
+    """This holds the schema's id, text, type, references and metadata, as a record of `_schemas`
+    has them. The fields `subject`, `version` and `deleted` are unset, because many subject versions
     can share the schema."""
     context: str
     guid: bytes
@@ -85,8 +86,9 @@ class Context(Struct):
     schemas: dict[int, StoredSchema] = {}
     max_id: int = 0
     marked_id: int = 0
-    """This is the id in the context's last id marker. The log remembers it even if all schemas are
-    deleted."""
+    """This is the highest schema id that `_schemas` stores for this context in a record of its own
+    (`IdMarker`). That record survives even if all schemas are deleted, so ids up to this one are
+    never reused."""
     is_declared: bool = False
     """True if the log has a CONTEXT record for this context. The ids stay used after that record is
     deleted."""
@@ -99,7 +101,8 @@ class Skipped(NamedTuple):
     subject: str | None
     reason: str
     is_void: bool = False
-    """True if the registry that wrote the record has ignored it too."""
+    """This is true if the skipped record comes from another registry that ignored it too, so that
+    skipping it loses nothing."""
 
 
 class RegistryState:
@@ -122,11 +125,12 @@ class RegistryState:
         self.races = foreign.Races()
         self.skipped = 0
         self.reasons: deque[Skipped] = deque(maxlen=reasons_kept)
-        """These are the most recently skipped records. Code that reports them also removes them."""
+        """These are the most recent records of `_schemas` that the registry could not apply, each
+        with the reason. Code that reports them also removes them."""
         self._skipped_versions: dict[str, int] = {}
         self._rivals: dict[RegistryEntity, StoredSchema] = {}
-        """This maps each version that was skipped for claiming a used id to the schema that has the
-        id."""
+        """This tracks the subject versions that were skipped because their schema id already
+        belongs to a different schema. It maps each to the schema that has the id."""
 
     # --- questions
 
@@ -230,7 +234,11 @@ class RegistryState:
 
     @only_reads
     def mode(self, subject: str | None) -> str:
-        """Return a subject's effective mode: the most specific, unless one is READONLY_OVERRIDE."""
+        """Return the mode in effect for a subject, such as READWRITE or READONLY.
+
+        That is the subject's own mode, or else its context's, or else the global one.
+        READONLY_OVERRIDE at any of these levels takes precedence.
+        """
         found = [self.modes[scope] for scope in _scopes(subject) if scope in self.modes]
         if "READONLY_OVERRIDE" in (*found, self.modes.get(None)):
             return "READONLY_OVERRIDE"
@@ -248,9 +256,11 @@ class RegistryState:
 
     @only_reads
     def rivals_of(self, entity: RegistryEntity) -> list[RegistryEntity]:
-        """Return the skipped versions that claim the schema id of the version `entity`.
+        """Return the subject versions that were skipped because they gave the schema id of the
+        version `entity` to a different schema.
 
-        If compaction removed this version's record, a new reader would give the id to one of them.
+        If compaction removed the record of `entity`, a registry that reads `_schemas` anew would
+        give the id to one of them.
         """
         found = self.version(entity.subject or "", entity.version or 0)
         if found is None or entity.kind != "SCHEMA":
@@ -288,8 +298,11 @@ class RegistryState:
                 self._reserve_id(key.subject if key else None, value)
 
     def skip(self, skipped: Skipped, ids: int = 0) -> None:
-        """Note a skipped record or batch, and reserve in each context the `ids` that it may
-        contain."""
+        """Record that a record or a whole batch of `_schemas` could not be applied.
+
+        `ids` is the number of schema ids that an unreadable batch may have assigned. That many ids
+        are marked as used in every context, so that they are never given to other schemas.
+        """
         self.skipped += 1
         self.reasons.append(skipped)
         if ids:
@@ -297,9 +310,11 @@ class RegistryState:
                 context.max_id = min(context.max_id + ids, NUMBER_MAX)
 
     def keep_ids_of(self, earlier: RegistryState) -> None:
-        """Carry over the highest ids from the `earlier` state, after the log was read again.
+        """Raise each context's highest schema id to the one in the `earlier` state, after
+        `_schemas` was read again from its beginning.
 
-        The log may have forgotten ids meanwhile, and they must not be reused.
+        Compaction may have removed the records with those ids meanwhile, but the ids must not be
+        reused.
         """
         for name, each in earlier.contexts.items():
             context = self.contexts.setdefault(name, Context(name))
@@ -319,7 +334,11 @@ class RegistryState:
         context.max_id = max(context.max_id, *found or [min(context.max_id + 1, NUMBER_MAX)])
 
     def _has_won(self, key: Key, seq: int, record: Record) -> bool:
-        """Return whether to apply a record that Redpanda wrote, and note it if it lost its race."""
+        """Return whether to apply a record that Redpanda's registry wrote.
+
+        Redpanda ignores a record if a concurrent writer came first, which its `seq` (the offset
+        that its writer expected) shows. Such a record is noted as skipped.
+        """
         races, entity = self.races, key.entity()
         if races.is_first(seq, record):
             return True
@@ -382,11 +401,12 @@ class RegistryState:
         self.subjects.setdefault(subject, {})[number] = version
 
     def _adopt_losers(self, subject: str, value: SchemaValue) -> None:
-        """Apply the Redpanda records that lost a race, but that the version `value` depends on.
+        """Apply the schema records that Redpanda's registry ignored (because a concurrent writer
+        came first), if the new version `value` depends on them.
 
-        Earlier releases applied the losers. If a version that they wrote shares a loser's id or
-        references it, clients have that id, so the loser must still count. This release removes
-        losers from the log before it writes.
+        Earlier releases of this registry did apply such records. If a version that they wrote has
+        the schema id of one, or references it, clients have that id, so the record must still
+        count. This release removes such records from the log before it writes.
         """
         context = self._context_of(subject)
         known, targets = (
@@ -458,8 +478,9 @@ class RegistryState:
                 self.subjects[subject][old.number] = new
 
     def _clear(self, scope: str | None) -> None:
-        """Remove the soft-deleted versions in `scope`, as Confluent's registry does before an
-        import."""
+        """Apply a CLEAR_SUBJECT record, which Confluent's registry writes before an import:
+        permanently remove the soft-deleted versions in `scope` (a subject, a context, or with None
+        the whole registry)."""
         for name in [each for each in self.subjects if not scope or names.covers(scope, each)]:
             for each in self.versions(name, deleted=True):
                 if each.is_deleted:
@@ -471,7 +492,8 @@ class RegistryState:
 
 @only_reads
 def _scopes(subject: str | None) -> list[str | None]:
-    """Return the names whose settings a subject inherits: global, its context, then itself."""
+    """Return the names under which a subject's config and mode are looked up, from the most general
+    to the most specific: the global context, the subject's context, and the subject itself."""
     context = names.joined(names.context_of(subject or "")) or None
     return list(dict.fromkeys([names.joined(names.GLOBAL), context, subject]))
 

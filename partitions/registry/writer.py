@@ -46,11 +46,13 @@ T = TypeVar("T")
 PATIENCE_S: Final = 15.0
 """The writer starts no new attempt once a request is this many seconds old."""
 RETRY: Final = RetryPolicy(2, 0.02, TRANSIENT | {ErrorCode.CONCURRENT_TRANSACTIONS})
-"""The writer's Kafka client retries its requests with this policy."""
+"""The Kafka client that writes to `_schemas` retries its requests with this policy, after transient
+errors and CONCURRENT_TRANSACTIONS."""
 _TRANSACTION_MS: Final = 10_000
 _TURN_S: Final = 1.0
-"""An instance that has taken over the transactional id gets this many seconds for its change,
-before a fenced instance takes the id back."""
+"""All registry instances share one transactional id, so one that starts to write fences the
+others. A fenced instance waits up to this many seconds for the other's change, before it takes
+the id back."""
 _POLL_S: Final = 0.02
 _FENCED: Final = frozenset(
     [
@@ -99,8 +101,9 @@ class RegistryWriter:
         """This is the producer id and epoch for the next transaction. It is None during a
         transaction, so that a failed or cancelled one is never continued."""
         self._changes = 0
-        """This is `reader.changes` from when `_producer` was last known to be valid. If the count
-        has moved since, another instance has probably fenced this one."""
+        """This is the reader's count of changes to `_schemas` (`reader.changes`) when this
+        instance's producer epoch was last known to be valid. If the count has risen since, another
+        registry instance has probably written, and so fenced this one."""
 
     async def prepare(self) -> None:
         """Find the transaction coordinator ahead of the first change, or raise ClientError.
@@ -126,9 +129,10 @@ class RegistryWriter:
         return change.result
 
     async def repair(self) -> None:
-        """Write tombstones for other registries' records that compaction could bring into effect.
+        """Write tombstones for the records in `_schemas` that other registries have left, and that
+        are ignored now but would take effect after log compaction.
 
-        Raises RegistryRefusal.
+        Raises RegistryRefusal if the write fails.
         """
         await self.write(lambda state: RegistryChange(None, repairs.due(state)))
 
@@ -161,8 +165,12 @@ class RegistryWriter:
         raise self._refusal(Code.TIMEOUT, why)
 
     async def _take_over(self) -> None:
-        """Fence all other instances, end their open transaction, and read what they have
-        written."""
+        """Become the only writer of `_schemas`, by calling InitProducerId with the transactional id
+        that all registry instances share.
+
+        That fences the other instances, and ends any open transaction of theirs. Then read what
+        they have written.
+        """
         self._producer = None
         request = wire.init_producer_id.InitProducerIdRequest(
             transactional_id=self._name, transaction_timeout=_TRANSACTION_MS
@@ -173,10 +181,10 @@ class RegistryWriter:
         self._changes = self._reader.changes
 
     async def _transact(self, change: RegistryChange[Any], deadline_s: float) -> bool:
-        """Write a change in one transaction, and return whether it was committed.
+        """Write a change to `_schemas` in one transaction, and return whether it was committed.
 
-        After False or a ClientError, it never will be. If the outcome stays unknown,
-        RegistryRefusal is raised.
+        If this returns False or raises ClientError, the change is certain never to be committed. If
+        the outcome stays unknown, RegistryRefusal is raised.
         """
         reader, producer, self._producer = self._reader, self._producer, None
         assert producer is not None
@@ -208,8 +216,12 @@ class RegistryWriter:
         )
 
     async def _is_next(self, offset: int, decided_at: int, deadline_s: float) -> bool:
-        """Return whether the batch at `offset` directly follows the state that it was decided
-        on."""
+        """Return whether no other change was committed to `_schemas` between this writer's reading
+        of the state and its own uncommitted batch at `offset`.
+
+        `decided_at` is the value of `reader.changes` at that reading. The result is also False if
+        the reader does not reach `offset` by the deadline.
+        """
         reader = self._reader
         # The reader cannot pass `offset`, because the open transaction holds back the last stable
         # offset there. On its way, it must not find a committed batch.
@@ -254,7 +266,8 @@ class RegistryWriter:
             self._producer = _Producer(response.producer_id, response.producer_epoch)
 
     async def _read_on(self) -> None:
-        """Wait up to 250 ms for new committed records, then let the reader catch up.
+        """Wait up to 250 ms for new committed records in `_schemas`, and then have the reader apply
+        them to the registry's state.
 
         The long poll uses the writer's connection, so that it does not block the reader's.
         """

@@ -167,7 +167,12 @@ def _forward(
     items: RequestItems[_A],
     body: R,
 ) -> Answer[R]:
-    """Send the changes to the controller, after checking that each new delay topic is empty."""
+    """Forward the validated changes of settings to the controller.
+
+    A change that sets `delay.target.topic` turns its topic into a delay topic, which holds records
+    back until they are due. Such a change is forwarded only after the topic's leaders have
+    confirmed that the topic is empty.
+    """
     extra = {"validate_only": request.validate_only}
     forward = partial(
         services.calls.forward, context, ALTER_CONFIGS, extra, items, body, TIMEOUT_MS_MAX

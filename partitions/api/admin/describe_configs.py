@@ -33,11 +33,18 @@ from partitions.security import CLUSTER, Operation, Resource, group_resource, to
 from partitions.wire import describe_configs as schema
 
 ENTRIES_MAX = 50_000
-"""One response has at most this many settings. The defaults of topics are shared objects, and count
-a quarter each. That allows about 4,000 topics, which briefly take 30 MB."""
+"""One DescribeConfigs response lists at most this many settings.
+
+A topic's setting that has its default value counts only as a quarter, because topics share one
+object for it in memory. That allows about 4,000 topics, which briefly take 30 MB.
+"""
 _OWN_COMMANDS = ("quorate-copy", "quorate-cli")
-"""These are the client ids of our own commands. In release 857b1237, they recognize a topic as
-their copy only if `IMPORT_SOURCE` is shown as a setting of the topic itself."""
+"""These are the client ids of quorate's command-line tools, for which DescribeConfigs reports
+`import.source` as set on the topic itself.
+
+That setting marks a topic that is being filled as a copy of another. The tools of the earlier
+release 857b1237 do not recognize their copy if the setting is reported with another source.
+"""
 
 
 def handle(
@@ -71,8 +78,9 @@ def handle(
 
 
 class _Shown(dict[ConfigEntry, schema.DescribeConfigsResourceResult]):
-    """This caches the response object of each setting, so that topics with the same entry share one
-    object."""
+    """This dict caches the DescribeConfigs result of each setting, and builds it at the first
+    lookup. Topics that have the same value for a setting thus share one result object, which saves
+    memory."""
 
     def __init__(self, synonyms: bool, documentation: bool) -> None:
         super().__init__()

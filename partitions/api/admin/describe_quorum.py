@@ -20,7 +20,8 @@ from partitions.wire import describe_quorum as schema
 
 TOPIC, PARTITION = "__cluster_metadata", 0
 PEER_LISTENER = "PEER"
-"""The address between voters is shown under this listener name, since the settings give it none."""
+"""DescribeQuorum needs a listener name for the address on which a voter receives Raft traffic from
+other brokers. That address has no name in the broker's settings, so this one is reported."""
 NO_NODE = NO_EPOCH = NO_OFFSET = -1
 
 

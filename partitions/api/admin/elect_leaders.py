@@ -140,8 +140,9 @@ def _timeout_us(timeout_ms: int) -> int:
 
 
 class _ElectionRequest:
-    """This sorts the partitions of one ElectLeaders request into immediate results and transfers to
-    start."""
+    """This works through the partitions of one ElectLeaders request. Each either gets its result
+    at once (no election is needed or possible), or needs a leadership transfer, which `start`
+    begins."""
 
     def __init__(self, services: AdminServices, kind: int) -> None:
         self._services = services
@@ -210,7 +211,11 @@ class _ElectionRequest:
     def start(
         self, context: RequestContext, body: schema.ElectLeadersResponse, due_us: int
     ) -> Answer[schema.ElectLeadersResponse]:
-        """Send the transfers to their leaders, in batches of limited size."""
+        """Ask each partition's current leader to transfer the leadership to the preferred replica,
+        and return the response, which is pending until all transfers finish or `due_us` passes.
+
+        The transfers for one broker are sent together, in calls of limited size.
+        """
         transfers = _Transfers(self._services, context)
         by_leader: dict[int, list[_Election]] = {}
         for election in self._open:

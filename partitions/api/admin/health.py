@@ -97,7 +97,8 @@ def _hidden_topics(services: AdminServices, shown: TopicFilter) -> list[Topic]:
 
 
 def _partitions(services: AdminServices, topics: list[Topic]) -> Iterator[schema.HiddenPartition]:
-    """Yield what a Metadata response would say about these topics, without their names."""
+    """Yield the leader, replicas, in-sync replicas and offline replicas of each partition of
+    `topics`. The topics' names are left out, for a client that may not describe them."""
     live = services.leadership.live_replicas()
     for topic in topics:
         for partition in topic.partitions:

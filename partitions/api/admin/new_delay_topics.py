@@ -55,8 +55,12 @@ def require_permissions(
 
 
 class NewDelayTopics:
-    """This asks leaders whether a topic is empty and so may become a delay topic, and serves such
-    calls from other brokers."""
+    """This checks that a topic is empty before it is turned into a delay topic (one that holds
+    records until they are due).
+
+    It asks the leaders of the topic's partitions, and also answers that question when other brokers
+    ask this one.
+    """
 
     def __init__(
         self, *, services: BaseServices, leadership: PartitionLeadership, rpc: Rpc
@@ -73,11 +77,12 @@ class NewDelayTopics:
         )
 
     def check(self, name: str, closes: bool, done: Callable[[KafkaError | None], None]) -> None:
-        """Check whether the topic may become a delay topic, and call `done` once with the error or
-        None.
+        """Check whether the topic `name` may be turned into a delay topic, and call `done` once,
+        with None or the error.
 
-        It may if it is empty, is being filled as a copy, or is a delay topic already. With
-        `closes`, the leaders of an empty topic refuse producers for `CLOSED_US`.
+        That is allowed if the topic is empty, is being filled by a copy from another topic, or is a
+        delay topic already. With `closes`, the leaders of an empty topic also reject producers for
+        `CLOSED_US`, so that it stays empty until the change takes effect.
         """
         image = self._services.image()
         own = image.topic_config(name)

@@ -80,8 +80,11 @@ def describe_stored(
 def read_folders(
     services: AdminServices, context: RequestContext, folder: str, gather: Gather[R]
 ) -> _Folders:
-    """Start to list a folder of the object store, and return the response, which is filled in
-    before `gather` completes."""
+    """Start to list a folder of tiered storage's object store, and return the ListStoredFolders
+    response.
+
+    The response is filled in later, when the listing arrives; `gather` is made to wait for that.
+    """
     store = _object_store(services, context)
     if folder and not (is_key(folder) and "/" not in folder):
         raise KafkaError(
@@ -101,8 +104,11 @@ def read_manifests(
     request: describe_stored_topic.DescribeStoredTopicRequest,
     gather: Gather[R],
 ) -> _Stored:
-    """Start to read the partitions' manifests, and return the response, which is filled in before
-    `gather` completes."""
+    """Start to read each requested partition's manifest (the list of its segments in the object
+    store), and return the DescribeStoredTopic response.
+
+    The response is filled in later, as the manifests arrive; `gather` is made to wait for them.
+    """
     store, numbers = _object_store(services, context), request.partitions
     is_topic = re.fullmatch(TOPIC_FOLDER, request.folder)
     if not is_topic or not 0 < len(numbers) <= PARTITIONS_MAX or min(numbers) < 0:
@@ -118,8 +124,12 @@ def read_manifests(
 
 
 def _object_store(services: AdminServices, context: RequestContext) -> ObjectStore:
-    """Return the object store, after requiring ALTER on the cluster. A restore needs that
-    permission too, because the object store may hold the topics of other clusters."""
+    """Return the object store of tiered storage, or raise KafkaError if there is none or the client
+    lacks ALTER on the cluster.
+
+    Restoring a topic from the object store needs the same permission, because the store may also
+    hold the topics of other clusters.
+    """
     services.access.require(context, Operation.ALTER, CLUSTER)
     store = services.configs.stored()
     if store is None:
@@ -215,8 +225,12 @@ def _tiers(number: int, state: PartitionTiers) -> describe_tiers.PartitionTiers:
 def resume(
     services: AdminServices, context: RequestContext, request: resume_tiering.ResumeTieringRequest
 ) -> resume_tiering.ResumeTieringResponse:
-    """Handle ResumeTiering, which restarts a partition's stopped tiering. That deletes records, so
-    it requires the same permission as DeleteRecords."""
+    """Handle ResumeTiering, which restarts a partition's uploads to the object store after they
+    stopped because the store had objects that the partition's log does not know.
+
+    Resuming gives up the records in those objects, so it requires the same permission as
+    DeleteRecords.
+    """
     topic, number = request.topic, request.partition
     services.access.require(context, Operation.DELETE, topic_resource(topic))
     if not services.configs.resume_tiering(topic, number, request.stop_id):
@@ -234,8 +248,12 @@ def take_over(
     context: RequestContext,
     request: take_over_object_store.TakeOverObjectStoreRequest,
 ) -> Answer[_TakenOver]:
-    """Handle TakeOverObjectStore, which makes this cluster the owner of its objects in tiered
-    storage."""
+    """Handle TakeOverObjectStore, which makes this cluster the owner of its data in the object
+    store of tiered storage.
+
+    Ownership is needed because a cluster that was started from copies of another's disks uses the
+    same objects. Without `force`, nothing is taken over from an owner that still seems to run.
+    """
     _object_store(services, context)
     try:
         require_level(services.image(), OBJECT_STORE_OWNER, "take-overs of the object store")

@@ -29,8 +29,9 @@ from partitions.wire import describe_configs as schema
 from partitions.wire import describe_stored_topic, list_stored_folders, resume_tiering
 
 STORED: Final = 100
-"""This is our own resource type for the object store. It cannot collide with Kafka's, which are
-powers of two."""
+"""In DescribeConfigs and IncrementalAlterConfigs, this `resource_type` stands for the object store
+of tiered storage. It is quorate's own, and cannot collide with Kafka's types, which are powers of
+two."""
 _NUMBER = re.compile(r"0|[1-9][0-9]{0,8}")
 
 
@@ -83,8 +84,12 @@ def resume(
     stops: Sequence[tuple[str, str]],
     validate_only: bool,
 ) -> None:
-    """Resume the tiering of several partitions. `stops` has pairs of a partition number and the id
-    of its stop."""
+    """Restart the stopped uploads of some of a topic's partitions to the object store, for an
+    IncrementalAlterConfigs request that stands for ResumeTiering.
+
+    Each pair in `stops` is a partition number, and the id that the leader reported when it stopped
+    uploading that partition.
+    """
     services.access.require(context, Operation.DELETE, topic_resource(topic))
     if validate_only or not all(_NUMBER.fullmatch(number) for number, _ in stops):
         raise KafkaError(
@@ -99,8 +104,11 @@ def resume(
 
 
 def states(services: AdminServices, topic: str) -> Mapping[str, str]:
-    """Return the tiering state of each partition that this broker leads, as a setting with a JSON
-    value."""
+    """Return the state of tiered storage for each of the topic's partitions that this broker leads.
+
+    Each state has the form of a setting for DescribeConfigs: the name ends with the partition
+    number, and the value is JSON.
+    """
     led = services.configs.tiers(tiering.known_topic(services, topic))
     return {f"{REMOTE_STATE}.{number}": json.dumps(led[number]._asdict()) for number in led}
 

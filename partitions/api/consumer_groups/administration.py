@@ -165,10 +165,12 @@ def _delete(
             done(error)
 
     def caught_up(sure: bool) -> None:
-        """Delete a share group's per-partition state, and then the group.
+        """Delete a share group's per-partition state, and then the group itself.
 
-        The state goes first, or a new group with the same name would continue from it. The metadata
-        had to catch up before, because an outdated image may lack the topic that holds the state.
+        This is called after the broker has tried to bring its metadata up to date; `sure` tells
+        whether that succeeded. Outdated metadata might lack `__share_group_state`, which holds the
+        state. The state is deleted first, because otherwise a new group with the same name would
+        continue from it.
         """
         group = coordinator.get(group_id, ShareGroupKind)
         if not sure:

@@ -34,8 +34,8 @@ def require_access(
     topics: Iterable[str],
     level: int = CONSUMER_GROUPS,
 ) -> None:
-    """Raise KafkaError unless the client may read with the group and describe the topics, and the
-    cluster has the feature `level` that this kind of group needs."""
+    """Raise KafkaError unless the client has READ on the group and DESCRIBE on all `topics`, and
+    the cluster's feature level (`quorate.version`) is at least `level`."""
     services.access.require(context, Operation.READ, group_resource(group_id))
     if 0 < services.image().feature_level < level:  # an empty image has no coordinator either
         text = "some brokers may not know these groups yet: run `quorate cluster upgrade`"
@@ -50,8 +50,12 @@ def member_faults(
     *,
     gets_id: bool = False,
 ) -> dict[str, bool]:
-    """Run Kafka's first checks on the heartbeat of a group that may have static members. Return a
-    map from each error message to whether it applies."""
+    """Validate the ids, the epoch and the rebalance timeout of a consumer or streams group's
+    heartbeat, as Kafka does.
+
+    The result maps each possible error message to whether the request has that error. With
+    `gets_id`, the member id may be empty, because the coordinator assigns one.
+    """
     epoch = request.member_epoch
     return {
         "group_id: empty": not request.group_id,
@@ -74,7 +78,8 @@ def refuse_faults(faults: dict[str, bool]) -> None:
 
 @dataclass(frozen=True, slots=True)
 class Heartbeats(Generic[R, A, H]):
-    """This responds to the heartbeats of one kind of group: consumer, share or streams."""
+    """This is the logic that the handlers of ConsumerGroupHeartbeat, ShareGroupHeartbeat and
+    StreamsGroupHeartbeat share. There is one instance for each of these kinds of groups."""
 
     kind: type[Assigned[R, A]]
     empty: Callable[[], H]

@@ -68,8 +68,11 @@ def topic_fault(
 def meant(
     services: GroupServices, name: str, topic_id: bytes | None
 ) -> tuple[str, Topic | None, ErrorCode]:
-    """Look up a topic by name or id, as `asked_topic` does. Return its name, the topic or None, and
-    the lookup's error code."""
+    """Find the topic that a request names by `topic_id` or, if that is None, by `name`.
+
+    Return the topic's name, the topic (None if it does not exist), and an error code:
+    UNKNOWN_TOPIC_ID for an unknown id, and otherwise NONE.
+    """
     try:
         topic = asked_topic(services.image(), name, topic_id)
     except KafkaError as error:
@@ -83,8 +86,8 @@ def has_partition(topic: Topic | None, partition: int) -> bool:
 
 
 class _Wanted:
-    """This collects the valid offsets of a commit request, and the results that wait for their
-    write."""
+    """This collects the valid offsets of an OffsetCommit or TxnOffsetCommit request, and their
+    per-partition results in the response, which are completed once the offsets are written."""
 
     def __init__(
         self,
@@ -97,7 +100,8 @@ class _Wanted:
         self._context = context
         self.offsets: dict[TopicPartition, CommittedOffset] = {}
         self.answers: list[_Result] = []
-        """These are the results of the valid partitions, which all get the outcome of the write."""
+        """These are the response's entries for the partitions that passed validation. They all get
+        the same error code, that of the write to `__consumer_offsets`."""
 
     def read(
         self,
@@ -146,11 +150,12 @@ class _Wanted:
         )
 
     def _history(self, topic: Topic, partition: int) -> int:
-        """Return the epoch that records in which history of the partition the offset was committed.
+        """Return the epoch to store with a committed offset, which later shows whether the
+        partition's log was truncated after the commit, by a forced recovery or a restore from
+        backup.
 
-        A new history begins when a forced recovery or a restore rewinds the log. A broker that has
-        just started may not know the latest one, so the epoch never falls below that of the group's
-        last commit.
+        A broker that has just started may not know of the latest such truncation, so the result is
+        never lower than the epoch stored with the group's previous commit.
         """
         epoch = self._services.groups.rewinds.present_epoch(topic.partitions[partition].group)
         before = self._stored.get((topic.name, partition))
@@ -164,11 +169,12 @@ def when_written(
     answers: Sequence[_Result | wire.offset_delete.OffsetDeleteResponsePartition],
     response: R,
 ) -> Answer[R]:
-    """Call `begin` to write offsets, and return `response` once the outcome is copied into all
-    `answers`.
+    """Write or delete a group's offsets by calling `begin`, and respond with `response` when that
+    has finished.
 
-    Nothing is written if `answers` is empty. After a timeout they have COORDINATOR_NOT_AVAILABLE,
-    so that the client retries.
+    `answers` are the per-partition entries of `response`, and all get the error code that `begin`
+    passes to its callback. After a timeout they have COORDINATOR_NOT_AVAILABLE, so that the client
+    retries. If `answers` is empty, nothing is written.
     """
     if not answers:
         return response
@@ -274,8 +280,13 @@ def commit_in_transaction(
     member = OffsetCommitter(request.member_id, request.group_instance_id, request.generation_id)
 
     def begin(settled: Done) -> None:
-        """Have the transaction coordinator admit this partition of `__consumer_offsets`, unless the
-        transaction is already open here. Then write the offsets."""
+        """Write the offsets as part of the producer's transaction, and call `settled` with the
+        error code.
+
+        If the transaction is not yet open in the group's partition of `__consumer_offsets`, first
+        have the transaction coordinator add that partition to the transaction, or verify that it
+        was added.
+        """
         last = coordinator.last_batch_of(producer)
 
         def done(error: ErrorCode) -> None:
@@ -309,8 +320,9 @@ def commit_in_transaction(
 def _in_detail(
     coordinator: GroupCoordinator, request: txn.TxnOffsetCommitRequest, error: ErrorCode
 ) -> ErrorCode:
-    """Replace ILLEGAL_GENERATION with STALE_MEMBER_EPOCH or GROUP_ID_NOT_FOUND where they apply,
-    for newer versions."""
+    """Return the error code for a newer version of TxnOffsetCommit, which is more specific than
+    ILLEGAL_GENERATION where possible: STALE_MEMBER_EPOCH or GROUP_ID_NOT_FOUND. Other codes are
+    returned unchanged."""
     if error is not ErrorCode.ILLEGAL_GENERATION:
         return error
     group = coordinator.groups.get(request.group_id)

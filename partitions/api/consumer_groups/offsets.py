@@ -45,7 +45,9 @@ NO_OFFSET = -1
 _Asked = fetching.OffsetFetchRequest | fetching.OffsetFetchRequestGroup
 _AskedTopic = fetching.OffsetFetchRequestTopic | fetching.OffsetFetchRequestTopics
 _Result = fetching.OffsetFetchResponse | fetching.OffsetFetchResponseGroup
-"""Before version 8, the fields of the only group are in the request and the response themselves."""
+"""This is the object that receives one group's offsets in an OffsetFetch response. From version 8
+it is an entry of the response's `groups`; earlier versions serve one group, and use the response
+itself."""
 P = TypeVar("P", fetching.OffsetFetchResponsePartition, fetching.OffsetFetchResponsePartitions)
 _NOTHING = CommittedOffset(NO_OFFSET, -1, "", -1)
 
@@ -74,12 +76,15 @@ class _GroupFetch(NamedTuple):
     (KIP-447)."""
 
     def start(self, gather: Gather[fetching.OffsetFetchResponse]) -> None:
-        """Fill in the group's result in three steps, of which the first two may wait.
+        """Start to fill in one group's part of the OffsetFetch response, and make `gather` wait for
+        it.
 
-        1. A majority confirms that this broker is still the coordinator.
-        2. If a partition was rewound since its offset was committed, learn where its new history
-           begins.
-        3. Read the offsets, and correct those of rewound partitions.
+        There are three steps, of which the first two may wait:
+
+        1. A majority of replicas confirms that this broker is still the group's coordinator.
+        2. For each partition whose log was truncated (by a forced recovery or a restore) after its
+           offset was committed, find out where it was truncated.
+        3. Read the committed offsets, and correct those of the truncated partitions.
         """
         group_id = self.asked.group_id
         try:
@@ -128,8 +133,12 @@ class _GroupFetch(NamedTuple):
         return group.check_fetch(asked.member_id or "", asked.member_epoch)
 
     def _positions(self, coordinator: GroupCoordinator) -> Iterator[tuple[int, int | None]]:
-        """Yield the partition's Raft group and the stored epoch for each requested offset that
-        exists."""
+        """For each requested partition in which the consumer group has a committed offset, yield
+        the partition's Raft group id and the epoch stored with that offset.
+
+        The epoch shows whether a forced recovery or a restore has truncated the log since the
+        commit.
+        """
         rewinds, offsets = self.services.groups.rewinds, coordinator.offsets(self.asked.group_id)
         partitions: Iterable[TopicPartition] = offsets
         if self.asked.topics is not None:
@@ -150,11 +159,11 @@ class _GroupFetch(NamedTuple):
         return None
 
     def _corrected(self, partition: TopicPartition, stored: CommittedOffset) -> CommittedOffset:
-        """Adjust a committed offset if its partition was rewound since, by a forced recovery or a
-        restore.
+        """Return the committed offset to report to the client: `stored`, or a corrected one if a
+        forced recovery or a restore from backup has truncated the partition's log since the commit.
 
-        The leader epoch from before the rewind is left out, because some clients commit the epoch
-        that they have fetched with all their later offsets.
+        A corrected offset has no leader epoch (-1). The stored epoch dates from before the
+        truncation, and some clients would commit it again with all their later offsets.
         """
         rewinds = self.services.groups.rewinds
         group, epoch = rewinds.group_of(*partition), rewinds.epoch_of(stored)

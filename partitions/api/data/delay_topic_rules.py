@@ -27,16 +27,20 @@ class DelayTopicRules:
         return topic_config(self._image().topic_config(topic), self._layers(), topic)
 
     def for_producers(self, delay_topic: TopicConfig) -> TopicConfig:
-        """Return a delay topic's settings, tightened by what its targets require of batch sizes,
-        keys and schemas."""
+        """Return the settings against which to validate the batches produced to a delay topic.
+
+        They are the topic's own, plus the limits on batch sizes, keys and schemas of the target
+        topics to which it will deliver the records.
+        """
         return _joined(delay_topic, *self._targets(delay_topic).values())
 
     def subject_topics(self, topic: str, field: str) -> list[str]:
-        """Return the topics under whose subjects the schema of a record's `field` ("key" or
-        "value") may be registered.
+        """Return the names of the topics whose schema registry subjects are searched when the
+        schema of a record's `field` ("key" or "value") is validated for `topic`.
 
-        That is the last target that validates schemas. If only the delay topic validates them, the
-        subjects of its final target count as well as its own.
+        For an ordinary topic, that is the topic itself. A delay topic delivers to a target topic,
+        which may be a delay topic again; the result is then the last target in this chain that
+        validates schemas. If none does, it is the delay topic and its final target.
         """
         targets = self._targets(self.config(topic))
         setting = f"confluent_{field}_schema_validation"

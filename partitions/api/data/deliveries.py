@@ -1,14 +1,15 @@
-"""Delivers the due records of delay topics: checks them against the target's rules, and appends
-them.
+"""Delivers the records of a delay topic to its target topic when they are due: checks them against
+the target's rules, and appends them there.
 
 The delay topic's leader makes this call to the target's leader:
 
     deliver  [topic id, partition, batches]  ->  [error, message, last sequence number]
 
-Delivery proceeds in numbered steps, each of which becomes one batch. The delay topic's leader
-applies the target's rules before it commits a step, so that every retry of the step has the same
-records. The target's leader only skips the batches whose numbers are not above its last sequence
-number. Below feature level 9, a call has one batch.
+Delivery proceeds in numbered steps. Each step becomes one batch, whose sequence number comes from
+the step's number. The delay topic's leader applies the target's rules before it commits a step, so
+that every retry of the step has the same records. The target's leader only deduplicates: it skips
+the batches that are not above the last sequence number that it has appended. Below the cluster's
+feature level 9, a call has one batch.
 """
 
 from __future__ import annotations
@@ -49,8 +50,9 @@ OPERATION: Final = "deliver"
 TIMEOUT_US: Final = 3_000_000
 _NULL_KEY: Final = b"\x01"
 _RECORD: Final = "the record"
-"""A refusal calls its subject just "the record", without an index, because the batch that was
-checked is not kept."""
+"""The message that explains why a target topic refuses a delayed record begins with these words.
+Unlike a producer's error, it gives no index within the batch, because the batch that was checked is
+not kept."""
 _NO_CONNECTION: Final = -1
 _EMPTY_BODY: Final = b"\x01\x01\x00"
 _BEFORE_APPEND: Final = (
@@ -58,12 +60,14 @@ _BEFORE_APPEND: Final = (
     ErrorCode.NOT_ENOUGH_REPLICAS,
     ErrorCode.POLICY_VIOLATION,
 )
-"""A leader returns these errors only before it has appended any batch of a call."""
+"""If a delivery of delayed records fails with one of these errors, the target topic's leader has
+certainly appended none of its batches."""
 
 
 class DelayedDeliveries:
-    """This connects a broker's delay topics to their targets, and appends what other brokers
-    deliver. It implements `partitions.delays.targets.Targets`."""
+    """This delivers the due records of a broker's delay topics to the leaders of their target
+    topics, and appends the records delivered to the partitions that this broker leads. It
+    implements `partitions.delays.targets.Targets`."""
 
     def __init__(
         self,
@@ -241,8 +245,12 @@ class DelayedDeliveries:
 
 
 def _reply_as_leader(replica: Replica, reply: Reply, result: Sequence[int] | KafkaError) -> None:
-    """Reply to a probe only after a majority has confirmed the leadership, because a deposed leader
-    could report a last sequence number that is too low."""
+    """Send `result` to `reply` once a majority has confirmed that `replica` still leads, or else
+    send NOT_LEADER_OR_FOLLOWER.
+
+    This is used when a delay topic's leader only asks for the last sequence number that it has
+    delivered to this partition. A deposed leader could report a number that is too low.
+    """
     deposed = KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER, "its leader has changed")
     replica.confirm(lambda leads: reply(result if leads else deposed))
 
@@ -252,8 +260,8 @@ def _bytes_max(config: TopicConfig) -> int:
 
 
 def _reason(body: bytes, config: TopicConfig, now_ms: int) -> str:
-    """Return why the target would refuse a record, or "" if it would not. Schemas and size are
-    checked elsewhere."""
+    """Return why a delay topic's target topic, whose settings are `config`, would refuse the record
+    `body`, or "" if it would accept it. Schemas and size are checked elsewhere."""
     if config.compacts and body.startswith(_NULL_KEY):
         return f"{_RECORD} {NO_KEY}"
     if config.kind is DELAY_TOPIC:

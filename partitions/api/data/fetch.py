@@ -26,8 +26,12 @@ from partitions.wire import fetch as schema
 def handle(
     services: DataServices, context: RequestContext, request: schema.FetchRequest
 ) -> Answer[schema.FetchResponse]:
-    """Handle Fetch. Respond at once if there are enough records, an error, or no permission to
-    wait, and otherwise start a long poll."""
+    """Handle Fetch. Respond at once if there are enough records or an error, and otherwise start a
+    long poll.
+
+    There is no long poll either if `max_wait` or `min_bytes` is 0, the client is over its quota, or
+    the memory limit for long polls is reached.
+    """
     _check(services, request)
     session = services.fetch_sessions.of(context, request)
     plan = FetchPlan(services, context, request, session)
@@ -81,7 +85,8 @@ def _check(services: DataServices, request: schema.FetchRequest) -> None:
 
 
 def _check_each_once(request: schema.FetchRequest, asked: int) -> None:
-    """Refuse duplicated partitions: a long poll has a watch for each."""
+    """Raise INVALID_REQUEST if the Fetch names a partition twice, since a long poll would keep a
+    watch in memory for every duplicate. `asked` is the number of partitions in the request."""
     distinct = {
         (topic.topic, topic.topic_id, part.partition)
         for topic in request.topics

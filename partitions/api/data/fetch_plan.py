@@ -1,12 +1,14 @@
-"""Resolves a Fetch request once into targets (its partitions), which can then be read repeatedly.
+"""Looks up the replicas and permissions for a Fetch request once, so that a long poll can read the
+requested partitions (called targets here) repeatedly.
 
 Partitions are read in the order of the request. Clients vary that order, so that one large
 partition cannot use up the response's byte limit every time (KIP-74). They cannot do so within a
 fetch session, or under the broker's own limits, so there each request of a connection starts at
-another target. Records are not copied.
+another partition. Records are not copied.
 
-Reads share the event loop in turns (`partitions.storage.readers.budget`). When the current turn's
-budget of bytes is spent, further reads wait for a later turn, so that other work can run.
+A broker reads only a limited number of bytes in one iteration of its event loop
+(`partitions.storage.readers.budget`). Further reads wait for a later iteration, their "turn", so
+that other work can run.
 
 A consumer with a rack may be redirected to the replica in that rack, since followers serve reads
 (KIP-392). Followers learn the high watermark a little later than the leader. A follower whose high
@@ -57,43 +59,45 @@ RACK_CHARACTERS_MAX = 255
 READ_BYTES_MAX = 4 * 1024 * 1024
 """A Fetch response has at most this many bytes of one partition, unless `min_bytes` is larger.
 
-The first partitions of a request are read in one turn of the event loop while their limits add up
-to no more than this, because further turns would cost as much as the reads.
+The first partitions of a request are also read without yielding to the event loop, as long as their
+`max_bytes` add up to no more than this. Yielding between them would cost as much as the reads.
 """
 FEW_RECORDS, FEW_BYTES = 16, 64 * 1024
-"""A consumer that is at most this far behind is served even if the event loop's read budget is
-spent."""
+"""A consumer that lags by at most `FEW_RECORDS` records gets up to `FEW_BYTES` at once, even if the
+broker has reached its limit of bytes to read in this iteration of the event loop."""
 PATIENCE_US = 50_000
-"""A Fetch that has enough bytes waits this long for its other partitions. Their reads continue
-after the response."""
+"""Once a Fetch has collected `min_bytes`, it waits at most this long for the partitions that are
+still being read. It then responds without them, and their I/O finishes in the background."""
 OVERDUE_US = 500_000
-"""A Fetch that has enough bytes waits this long for a partition in the object store, if the
-previous response, long ago, lacked that partition too."""
+"""A Fetch that has collected `min_bytes` normally does not wait for data from the object store, and
+leaves it to the consumer's next Fetch. If the consumer polls too seldom to find that data still
+cached, the Fetch waits up to this long for it."""
 WIDE_PARTITIONS = threshold(64, tiny=(1, 2))
-"""A Fetch without a session may linger (delay its response) if this many of its partitions have no
-new records."""
+"""If at least this many partitions of a Fetch without a session have no new records, the broker may
+delay the response a little to collect more records, because such requests cost much CPU time."""
 LINGER_US, LINGER_US_MAX = 40, 100_000
-"""A lingering Fetch waits `LINGER_US` for each partition without new records, which is about ten
-times the CPU time that such a partition costs."""
+"""A Fetch over many mostly idle partitions delays its response by `LINGER_US` for each partition
+without new records, and by at most `LINGER_US_MAX` in all. `LINGER_US` is about ten times the CPU
+time that an idle partition costs in each request."""
 
 _NO_BYTES = b""
 _NO_END = 1 << 63
 _Part = schema.PartitionData
 _new = object.__new__
 _UNREAD = _Part()
-"""This is the placeholder for the result of a partition that has not been read yet."""
 _HINTED = (ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.FENCED_LEADER_EPOCH)
 _NOT_READ = (
     ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
     ErrorCode.UNKNOWN_TOPIC_ID,
     ErrorCode.TOPIC_AUTHORIZATION_FAILED,
 )
-"""With these errors Kafka sends an empty list of aborted transactions, and with other errors
-null."""
+"""For a partition with one of these errors, Kafka's Fetch response has an empty
+`aborted_transactions`, and with any other error it has null. This broker does the same."""
 
 
 class _NoTurn(Exception):
-    """The event loop's read budget is spent, so this read has to wait for a later turn."""
+    """The broker has read as many bytes as it may in one iteration of the event loop, so this read
+    has to wait for a later iteration."""
 
 
 class FetchPlan:
@@ -133,8 +137,8 @@ class FetchPlan:
         self._read_bytes_max = max(READ_BYTES_MAX, request.min_bytes)
         self.targets: list[FetchTarget] = []
         self._shape: list[tuple[str, bytes, int]] = []
-        """This has the name, the id and the number of targets of each topic, in the order of the
-        request."""
+        """This lists each topic of the Fetch as its name, its id and its number of requested
+        partitions, in the order of the request. The response is grouped by it."""
         self._session = session
         if session is None:
             for wanted in request.topics:
@@ -192,10 +196,11 @@ class FetchPlan:
         return [each.replica.watch(changed) for each in self.targets if each.replica is not None]
 
     def refresh(self) -> None:
-        """Look up the replicas and check the permissions again, before a long poll reads.
+        """Look up the replicas and check the client's permissions again, before a long poll reads
+        its partitions once more.
 
-        The leadership may have moved since the poll began, or returned in a term that fences the
-        client. The client may also have lost the permission to read.
+        Since the poll began, a partition's leadership may have moved away, or returned with a newer
+        leader epoch than the client knows. The client may also have lost the permission to read.
         """
         allowed: Topic | None = None
         for target in self.targets:
@@ -236,10 +241,10 @@ class FetchPlan:
 
     @property
     def idle(self) -> bool:
-        """Return whether a read would find no records and no errors in any partition.
+        """Return whether the Fetch would find no records and no errors in any of its partitions.
 
-        That is the usual case for a consumer that has caught up, so it is checked right after the
-        plan is made.
+        That is the usual case for a consumer that has caught up, so the handler checks it first,
+        and then starts a long poll without reading.
         """
         for target in self.targets:
             replica = target.replica
@@ -252,12 +257,13 @@ class FetchPlan:
         return True
 
     def linger_us(self) -> int:
-        """Return how long a Fetch that has found a few records should wait to collect more.
+        """Return how many microseconds to delay a Fetch that has found only a few records, so that
+        it collects more; 0 means no delay.
 
-        Without a session, each request and each response names all partitions. A consumer that
-        follows a trickle over hundreds of them would fetch again at once, and so keep the event
-        loop busy with the partitions that have nothing new. A consumer that is behind never
-        lingers.
+        Without a fetch session, each request and each response names all partitions. A consumer of
+        hundreds of partitions with little traffic would fetch again at once, and so keep the event
+        loop busy with the partitions that have nothing new. A consumer that is behind is never
+        delayed.
         """
         if self._session is not None or len(self.targets) <= WIDE_PARTITIONS:
             return 0
@@ -271,10 +277,11 @@ class FetchPlan:
         return min(quiet * LINGER_US, LINGER_US_MAX) if quiet >= WIDE_PARTITIONS else 0
 
     def read(self) -> Result[_Part] | Reading:
-        """Read all partitions, or return a `Reading` if some have to wait for the disk or for a
-        turn.
+        """Read all partitions of the Fetch, and return their results.
 
-        If nothing has changed for a fetch session, the list of results is empty.
+        If some have to wait for I/O or for a later iteration of the event loop, return a `Reading`
+        instead, which finishes the job. If nothing has changed for a fetch session, the list of
+        results is empty.
         """
         if self._session is not None and all(
             target.is_quiet(self.isolation) for target in self.targets
@@ -319,11 +326,12 @@ class FetchPlan:
         return reading
 
     def with_backlog(self, answers: list[_Part], total: int) -> int:
-        """Return the bytes that count towards `min_bytes`, given that `answers` hold `total` bytes.
+        """Return the number of bytes to compare with the Fetch's `min_bytes`: the `total` bytes in
+        `answers`, plus the unused `max_bytes` of each partition that has more records to read.
 
-        A read also stops at the end of a file, after many batches, or before a batch that does not
-        fit. Waiting would not make such a read any longer, so a partition with more to read counts
-        with its whole limit, as in Kafka.
+        A read may stop early: at the end of a file, after many batches, or before a batch that does
+        not fit. Waiting would not make such a read any longer, so the partition counts with its
+        whole limit, as in Kafka.
         """
         if not 0 < total < self._min_bytes:
             return total
@@ -336,11 +344,11 @@ class FetchPlan:
         return total
 
     def read_again(self, at: int, total: int, held: int, end: int = _NO_END) -> _Part:
-        """Read the target with index `at` after a wait, up to the offset `end`. Raise WouldBlock if
-        it has to wait again.
+        """Read the Fetch's partition with index `at` after a wait, up to the offset `end`. Raise
+        WouldBlock if it has to wait again.
 
-        The response has `total` bytes so far, of which `held` are already charged to the response
-        budget.
+        The response has `total` bytes so far, of which `held` are already counted against the
+        broker's memory limit for unsent responses.
         """
         target = self.targets[at]
         if target.error is None:
@@ -352,19 +360,21 @@ class FetchPlan:
         return self._read_target(target, bytes_left, not total and available > 0, end)
 
     def is_urgent(self, at: int, answer: _Part) -> bool:
-        """Return whether a partition's result is an error, a redirection or a divergence, which the
-        client must get at once."""
+        """Return whether the Fetch must respond without waiting for `min_bytes`, because the result
+        of the partition with index `at` has an error, a preferred read replica or a diverging
+        epoch."""
         moved = answer.diverging_epoch is not None or self.targets[at].elsewhere is not None
         return bool(answer.error_code) or moved
 
     def end_of(self, at: int) -> int:
-        """Return the offset up to which the target with index `at` can be read now."""
+        """Return the offset up to which the Fetch's partition with index `at` can be read now."""
         replica = self.targets[at].replica
         return _NO_END if replica is None else readable_end(replica, self.isolation)
 
     def _available(self, held: int) -> int:
-        """Return how many bytes the response budget and the client's quota allow in this
-        response."""
+        """Return how many bytes this Fetch response may have, under the client's quota and the
+        broker's memory limit for unsent responses. `held` bytes of the response are already counted
+        against that limit."""
         available = self._services.response_budget.available(self.address) + held
         allowed = self.quota_bytes()
         return available if allowed is None else min(available, allowed)
@@ -381,8 +391,11 @@ class FetchPlan:
     def _read_target(
         self, target: FetchTarget, bytes_left: int, first: bool, until: int | None = None
     ) -> _Part:
-        """Return the result for one partition. Raise `_NoTurn` if the read budget is spent, unless
-        `until` gives an offset to read up to."""
+        """Read one partition of the Fetch, and return its result.
+
+        Raise `_NoTurn` if the broker has read too much in this iteration of the event loop. That
+        limit does not apply if `until` is given, which is the offset to read up to.
+        """
         replica = target.replica
         if target.error is not None:
             return self.failed(target, target.error)
@@ -533,22 +546,22 @@ class FetchPlan:
 
 
 class Reading:
-    """This finishes a `FetchPlan.read` in which some partitions have to wait. Its records count
-    against the response budget.
+    """This finishes reading a Fetch (`FetchPlan.read`) in which some partitions have to wait. The
+    records read so far count against the broker's memory limit for unsent responses.
 
-    Each such partition first gets an empty result, so the response can be sent at any time. It is
-    looked up again before it is read, because it may have moved or been deleted. Records that were
-    already read are committed, and stay valid. An unfinished partition is in one of four
+    Each waiting partition first gets an empty result, so the response can be sent at any time. Its
+    replica is looked up again before it is read, because it may have moved or been deleted. Records
+    that were already read are committed, and stay valid. An unfinished partition is in one of four
     collections:
 
-        _left     waits for a turn on the event loop
+        _left     waits for a later iteration of the event loop
         _waiting  waits for a read from the disk
         _skipped  needs the disk too, and is read only if the others do not bring enough
         _remote   waits for the object store
 
-    A response that has enough bytes does not wait for the object store. The data is requested
-    anyway, so that the next Fetch finds it. If that Fetch comes too late to find it, it waits up to
-    `OVERDUE_US`.
+    A response that has `min_bytes` does not wait for the object store. The data is requested
+    anyway, so that the next Fetch finds it cached. If that Fetch comes too late to find it, it
+    waits up to `OVERDUE_US`.
     """
 
     def __init__(
@@ -563,14 +576,17 @@ class Reading:
         self._plan = plan
         self._answers, self._total, self._failed = result
         self._left: deque[int] = deque()
-        """These are the indexes of the targets that wait for a turn on the event loop."""
+        """These are the indexes of the Fetch's partitions that are to be read in a later iteration
+        of the event loop."""
         self._waiting: dict[int, int] = {}
-        """This maps each target that waits for the disk to the most bytes that it may bring."""
+        """This maps the index of each partition that waits for a disk read to that partition's
+        `max_bytes`."""
         self._skipped: list[int] = []
-        """These targets also need the disk, but are put off because enough other reads are
-        waiting."""
+        """These are the indexes of the Fetch's partitions whose disk reads are not started, because
+        enough other reads are pending. They are read only if those do not bring `min_bytes`."""
         self._remote: dict[int, RemoteWouldBlock] = {}
-        """These targets wait for the object store."""
+        """This maps the index of each partition that waits for data from the object store to its
+        pending read."""
         self._overdue: set[int] = set()
         self._held = 0
         self._min_bytes = 1
@@ -580,8 +596,12 @@ class Reading:
         self._done: Callable[[Result[_Part]], None] | None = None
 
     def postpone(self, targets: Iterable[tuple[int, WouldBlock | None]]) -> None:
-        """Queue targets that could not be read at once: for their I/O if they come with a
-        `WouldBlock`, and otherwise for a turn."""
+        """Queue the partitions of the Fetch that could not be read at once, each given by its
+        index.
+
+        One that comes with a `WouldBlock` waits for that I/O. One that comes with None waits for a
+        later iteration of the event loop.
+        """
         for at, blocked in targets:
             if blocked is None:
                 self._left.append(at)
@@ -594,17 +614,20 @@ class Reading:
                 self._wait(at, blocked, self._plan.end_of(at))
 
     def start(self, min_bytes: int, address: str, done: Callable[[Result[_Part]], None]) -> None:
-        """Call `done` when all partitions are read, or soon after the response has `min_bytes`."""
+        """Start to read the Fetch's remaining partitions. Call `done` with the results when all are
+        read, or soon after the response has `min_bytes`."""
         self._min_bytes, self._address, self._done = min_bytes, address, done
         self._go_on()
 
     def hurry(self) -> None:
-        """Accept any number of bytes as enough, because the poll's `max_wait` has passed."""
+        """Lower `min_bytes` to 1, so that any record completes the response. Call this when the
+        Fetch's `max_wait` has passed."""
         self._min_bytes = 1
         self._go_on()
 
     def look_again(self) -> None:
-        """Read the partitions again that had no records, since they may have some now."""
+        """Queue another read of the Fetch's partitions that had no records, since they may have
+        some now."""
         busy = {*self._left, *self._waiting, *self._skipped, *self._remote}
         for at, answer in enumerate(self._answers):
             if not answer.records and at not in busy:
@@ -612,8 +635,8 @@ class Reading:
         self._go_on()
 
     def cancel(self) -> None:
-        """Stop reading and release the response budget. The callback of `start` is not called any
-        more."""
+        """Stop reading the Fetch's partitions, and release the memory that was reserved for the
+        response. The callback given to `start` is not called any more."""
         self._done, self._answers = None, []
         if self._timer is not None:
             self._timer.cancel()
@@ -623,8 +646,11 @@ class Reading:
         self._services.response_budget.release(held, self._address)
 
     def _wait(self, at: int, blocked: WouldBlock, end: int) -> None:
-        """Retry a target when its I/O is done. The read's `end` stays fixed, or it might never
-        catch up with a growing partition."""
+        """Read the partition with index `at` again once the I/O that `blocked` stands for is done.
+
+        The retry reads only up to the same offset `end`; otherwise it might chase a growing
+        partition for ever.
+        """
         if isinstance(blocked, RemoteWouldBlock):
             self._remote[at] = blocked
             if blocked.is_overdue:

@@ -26,11 +26,12 @@ EPOCH_MAX: Final = 2**31 - 1
 EVICTED_AFTER_US: Final = 120_000_000
 """A session that has been unused for this long may be evicted for a new one, as in Kafka."""
 PARTITIONS_MAX: Final = 50_000
-"""All sessions together hold at most this many partitions. They take 28 MB, or twice that if each
-has its own topic with a long name."""
+"""All fetch sessions of a broker together hold at most this many partitions. That takes 28 MB of
+memory, or twice as much if each partition belongs to another topic with a long name."""
 
 _Key = tuple[str, bytes]
-"""A session identifies a topic by its name or, from `TOPIC_ID_VERSION` on, by its id."""
+"""This is the key of a topic within a fetch session: its name and its id. Older versions of Fetch
+fill in only the name, and newer ones (from `TOPIC_ID_VERSION`) only the id."""
 
 
 class FetchSession:
@@ -44,7 +45,7 @@ class FetchSession:
         """The client's next request must have this session epoch."""
         self.used_us = context.received_us
         self.size = 0
-        """This counts the partitions in the session."""
+        """This is the number of partitions in the fetch session, over all its topics."""
         self.topics: dict[_Key, dict[int, FetchTarget]] = {}
 
     def update(self, request: schema.FetchRequest) -> None:
@@ -77,7 +78,7 @@ class FetchSessions:
         self._sessions: dict[int, FetchSession] = {}
         """The sessions are keyed by id, and ordered from the least to the most recently used."""
         self.partitions = 0
-        """This counts the partitions of all sessions."""
+        """This is the total number of partitions in all fetch sessions of the broker."""
 
     def __len__(self) -> int:
         return len(self._sessions)

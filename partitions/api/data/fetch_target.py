@@ -56,10 +56,11 @@ class FetchTarget:
         that the client last received."""
 
     def lacking(self) -> int:
-        """Return the number of committed offsets from the consumer's position on.
+        """Return the consumer's lag in this partition: the high watermark minus the fetch offset.
 
-        The result is negative if the consumer is ahead, or may need an error, a redirection or a
-        check for divergence.
+        The result is negative if the consumer is ahead. It is also -1 if the partition needs a
+        closer look: it has an error, the consumer is redirected to another replica, or its last
+        fetched epoch must be checked.
         """
         replica = self.replica
         if replica is None or self.last_epoch != NO_EPOCH or self.elsewhere is not None:
@@ -67,8 +68,9 @@ class FetchTarget:
         return replica.high_watermark - self.offset
 
     def is_quiet(self, isolation: int) -> bool:
-        """Return whether a fetch session's client has read the whole partition, and knows its
-        current offsets."""
+        """Return whether a fetch session has nothing to report for this partition: the consumer has
+        read all records, and was already sent the current high watermark, last stable offset and
+        log start offset."""
         replica, sent = self.replica, self.sent
         return (
             replica is not None
@@ -82,8 +84,11 @@ class FetchTarget:
         )
 
     def is_news(self, answer: schema.PartitionData) -> bool:
-        """Return whether a fetch session's response must include this result, and remember the
-        result as sent."""
+        """Return whether an incremental Fetch response must include this partition, because
+        `answer` has records, an error, a redirection, a diverging epoch, or changed offsets.
+
+        The offsets in `answer` are remembered for the comparison in the session's next response.
+        """
         if answer.error_code:
             self.sent = None
             return True

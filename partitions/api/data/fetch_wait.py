@@ -15,8 +15,9 @@ from partitions.storage.readers.pool import ReadPool
 from raftlog.seams import Reactor
 
 TARGET_BYTES = 512
-"""This is the measured memory of one partition in a long poll: its target, its watch and their
-containers."""
+"""A Fetch that waits in a long poll takes about this many bytes of memory for each requested
+partition, as measured. That covers the partition's `FetchTarget`, its change callback, and the
+lists that hold them."""
 
 
 _A = TypeVar("_A")
@@ -29,8 +30,8 @@ error forces a response."""
 
 
 class LongRead(Protocol[_A]):
-    """This is a read that waits for the disk or for its turn on the event loop.
-    `fetch_plan.Reading` implements it."""
+    """This is the interface of an unfinished read of a Fetch's partitions, which waits for I/O or
+    for a later iteration of the event loop. `fetch_plan.Reading` implements it."""
 
     def start(self, min_bytes: int, address: str, done: Callable[[Result[_A]], None]) -> None: ...
     def hurry(self) -> None: ...
@@ -43,11 +44,12 @@ class Plan(Protocol[_A, _R_co]):
 
     @property
     def targets(self) -> Sized:
-        """Return the requested partitions, whose number determines the poll's memory."""
+        """Return the partitions that the Fetch or ShareFetch reads. The long poll uses their number
+        to estimate how much memory it takes."""
 
     def watch(self, changed: Callable[[], None]) -> Iterable[Callable[[], None]]:
-        """Call `changed` once, when another read may find more. Return the functions that cancel
-        the watches."""
+        """Arrange for `changed` to be called once, when a requested partition may have new records
+        or another result. Return the functions that unregister the callback."""
 
     def refresh(self) -> None:
         """Look up the leaders and check the permissions again, since they may have changed during
@@ -84,11 +86,12 @@ class PollServices(Protocol):
 
 
 class FetchWait(CancellablePending[R], Generic[_A, R]):
-    """This is a long poll. It watches every partition of a plan, and after a change reads again at
-    the end of the event loop's iteration.
+    """This is the pending response of a Fetch or ShareFetch that waits for records (a long poll).
 
-    Its memory counts against the poll budget. The caller must check that budget first, as
-    `fetch.handle` does, because the constructor may overdraw it.
+    It watches all requested partitions, and after a change reads them again at the end of the event
+    loop's iteration. Its memory counts against `poll_budget`, the broker's limit for all long
+    polls. The caller must check that limit first, as `fetch.handle` does, because the constructor
+    does not.
     """
 
     __slots__ = (
@@ -118,8 +121,11 @@ class FetchWait(CancellablePending[R], Generic[_A, R]):
         *,
         watches: bool = True,
     ) -> None:
-        """Start the poll for the client at `address`. With `watches=False`, the plan is not read
-        before `until_us`."""
+        """Start a long poll that waits for `min_bytes`, at most until `until_us`. Its memory is
+        charged to the client's `address`.
+
+        With `watches=False`, new records do not wake the poll, so it reads only at `until_us`.
+        """
         super().__init__()
         self._context = context
         self._address = address
@@ -131,7 +137,8 @@ class FetchWait(CancellablePending[R], Generic[_A, R]):
         self._scheduled = self._expired = self._is_confirming = False
         self._reading: LongRead[_A] | None = None
         self._is_outdated = False
-        """This is true if a partition has changed since the running `_reading` began."""
+        """This is true if a partition has changed while an unfinished read (`_reading`) was
+        waiting. If that read brings too little, the partitions are read again."""
         self._watches: list[Callable[[], None]] = []
         self._timer = services.reactor.call_at(until_us, self._expire)
         if watches:
@@ -155,15 +162,15 @@ class FetchWait(CancellablePending[R], Generic[_A, R]):
         self._watches.clear()
 
     def check(self) -> None:
-        """Schedule a read for the end of the event loop's iteration, and respond if it finds
-        enough."""
+        """Schedule a read of the long poll's partitions for the end of the event loop's current
+        iteration. The response is sent if that read finds `min_bytes` or an error."""
         if not self._scheduled and not self.done:
             self._scheduled = True
             self._services.reactor.call_soon(self._read_again)
 
     def check_in_turn(self) -> None:
-        """Schedule a read like `check`, but behind the large reads that already wait for their
-        turn."""
+        """Schedule a read of the long poll's partitions in a later iteration of the event loop,
+        behind the large reads of other requests that are already queued."""
         self._scheduled = True
         self._services.readers.budget.later(self._read_again)
 
@@ -173,8 +180,12 @@ class FetchWait(CancellablePending[R], Generic[_A, R]):
             self._read_when_sure()
 
     def _read_when_sure(self) -> None:
-        """Read once every doubtful leadership is confirmed or refused, or at once if there is none.
-        This inlines `guarded` to save a call."""
+        """Read the long poll's partitions. If this broker may have lost the leadership of some of
+        them, first wait for a majority to confirm or deny it.
+
+        An unexpected exception closes the client's connection; it is caught here rather than by the
+        wrapper `guarded`, to save a call.
+        """
         if self._is_confirming:
             return
         services = self._services
@@ -210,7 +221,8 @@ class FetchWait(CancellablePending[R], Generic[_A, R]):
             self.follow(found)
 
     def follow(self, reading: LongRead[_A]) -> None:
-        """Wait for a read of the plan that has begun but could not finish at once."""
+        """Make the long poll wait for `reading`, a read of its partitions that could not finish at
+        once, and respond if that brings enough bytes."""
         self._reading = reading
         reading.start(
             1 if self._expired else self._min_bytes, self._address, self._answer_if_enough

@@ -1,6 +1,8 @@
-"""Detects records with a delay header in an ordinary topic that is only named like a delay topic.
+"""Detects producers that request delayed delivery from an ordinary topic, which cannot provide it.
 
-That happens when a producer has created `delay.X` automatically. Such records never reach X.
+A delay topic, usually named `delay.X`, holds each record for the delay in its header, and then
+delivers it to the topic X. If a producer has auto-created `delay.X`, it is an ordinary topic, and
+its records never reach X.
 """
 
 from __future__ import annotations
@@ -25,8 +27,9 @@ WARNED_MS: Final = 86_400_000
 
 
 class IdleDelays:
-    """This samples a few produced batches each second, and remembers the ordinary topics that got
-    records with a delay."""
+    """This finds ordinary topics that receive records with a delay header, which only a delay topic
+    would honour. It samples a few produced batches each second, and remembers those topics for a
+    health warning."""
 
     def __init__(self) -> None:
         self._seen_ms: dict[bytes, int] = {}

@@ -99,8 +99,12 @@ class _Import(Gather[schema.ImportBatchesResponse]):
         answer: schema.ImportedPartition,
         outcome: AppendOutcome,
     ) -> None:
-        """Advance the log start offset after the import is committed. Doing so earlier would be
-        wrong, because a log takes a trim as proof that the offsets below it are committed."""
+        """Finish the import into one partition when its batches are committed or have failed:
+        advance the log start offset to `log_start` if necessary, and fill in `answer`.
+
+        Advancing it earlier would be wrong, because the log assumes that all offsets below its
+        start offset are committed.
+        """
         log_start = min(log_start, answer.end)
         if outcome.error or log_start <= replica.log_start_offset:
             self._end(answer, TrimOutcome(outcome.error, replica.log_start_offset), outcome.message)
@@ -121,8 +125,12 @@ class _Import(Gather[schema.ImportBatchesResponse]):
 def handle(
     services: DataServices, context: RequestContext, request: schema.ImportBatchesRequest
 ) -> Answer[schema.ImportBatchesResponse]:
-    """Import the batches, and respond when all are committed or at the timeout. A request without
-    topics only checks the permission and the feature level."""
+    """Handle ImportBatches, which appends batches copied from another log at their original
+    offsets. Respond when all are committed, or at the timeout.
+
+    A request without topics only checks that the client has the permission, and that the cluster's
+    feature level supports imports.
+    """
     services.access.require(context, Operation.ALTER, CLUSTER)
     level = services.image().feature_level
     if not request.topics and not level:

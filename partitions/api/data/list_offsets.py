@@ -37,8 +37,9 @@ from raftlog.errors import ReadFailed, WouldBlock
 
 LATEST, EARLIEST, MAX_TIMESTAMP, EARLIEST_LOCAL, LATEST_TIERED = -1, -2, -3, -4, -5
 EARLIEST_PENDING_UPLOAD = -6
-"""These negative timestamps have special meanings in ListOffsets. `_SINCE` has the version that
-introduced each."""
+"""In ListOffsets, the timestamps -1 to -6 request a special offset instead of a search by time; -6
+is the first offset not yet uploaded to tiered storage. `_SINCE` has the version that introduced
+each."""
 _SINCE = {
     LATEST: 0,
     EARLIEST: 0,
@@ -56,8 +57,8 @@ NOT_AVAILABLE_VERSION = 5
 """Clients before this version of ListOffsets do not know OFFSET_NOT_AVAILABLE, and get another
 retriable error (KIP-207)."""
 TURN_US = 2_000
-"""Searches by timestamp decode batches on the event loop, and yield to other work after this
-time."""
+"""A ListOffsets searches by timestamp for at most this long at a time, and then lets other work
+run, because searches decode batches on the event loop."""
 WAITING_MAX = 4
 """At most this many searches of one ListOffsets wait for the disk at the same time."""
 _READ_COMMITTED = 1
@@ -121,8 +122,8 @@ class _Part(NamedTuple):
 
 
 class _Listing(Gather[wire.list_offsets.ListOffsetsResponse]):
-    """This serves one ListOffsets. It yields the event loop between searches, and lets a few wait
-    for the disk at a time."""
+    """This serves one ListOffsets request. It lets other work run between its searches by
+    timestamp, and has at most `WAITING_MAX` of them waiting for the disk at a time."""
 
     __slots__ = ("_context", "_isolation", "_left", "_lost", "_response", "_services", "_waiting")
 
@@ -157,8 +158,8 @@ class _Listing(Gather[wire.list_offsets.ListOffsetsResponse]):
                     self.expect()
 
     def answer(self) -> Answer[wire.list_offsets.ListOffsetsResponse]:
-        """Return the response if it is complete, and otherwise this object as the pending
-        response."""
+        """Return the ListOffsets response if all partitions have their results. Otherwise return
+        this object as a pending response, which times out after `SEARCH_US`."""
         until_us = self._context.received_us + SEARCH_US
         return self.start(self._response, self._services.timeouts, until_us)
 
@@ -169,8 +170,12 @@ class _Listing(Gather[wire.list_offsets.ListOffsetsResponse]):
         self._later(None, None)
 
     def go_on(self) -> None:
-        """Look up partitions until the read budget or `TURN_US` is spent. Lookups that read no
-        batches are not limited."""
+        """Look up the offsets of the request's remaining partitions.
+
+        Searches by timestamp are put off to a later iteration of the event loop once they have run
+        for `TURN_US`, or the broker has read too many bytes in this iteration. Lookups that read no
+        batches, such as that of the latest offset, are not limited.
+        """
         budget, now_us = self._services.readers.budget, self._services.reactor.now_us
         until_us = now_us() + TURN_US
         while self._left and self._waiting < WAITING_MAX:
@@ -185,8 +190,12 @@ class _Listing(Gather[wire.list_offsets.ListOffsetsResponse]):
     def _later(
         self, part: _Part | None, failure: ReadFailed | None, *, on_disk: bool = False
     ) -> None:
-        """Continue after a wait: for a read if `part` is given, and otherwise for a confirmation or
-        a turn on the event loop."""
+        """Resume the ListOffsets lookups after a wait.
+
+        If `part` is given, that partition was waiting for I/O, and its search is retried first;
+        `failure` is the I/O error, if any. Otherwise the request was waiting for its leadership to
+        be confirmed, or for a later iteration of the event loop.
+        """
         if self.done:
             return
         try:
@@ -230,8 +239,11 @@ class _Listing(Gather[wire.list_offsets.ListOffsetsResponse]):
 def _times(
     topics: Sequence[wire.list_offsets.ListOffsetsTopic | wire.delete_records.DeleteRecordsTopic],
 ) -> Counter[tuple[str, int]]:
-    """Count how often each partition is named. Callers refuse duplicates, because each lookup may
-    read the disk, and each trim writes a Raft entry."""
+    """Count how often a ListOffsets or DeleteRecords request names each partition.
+
+    Callers refuse duplicates, because each lookup may read the disk, and each deletion writes a
+    Raft entry.
+    """
     return Counter(
         (topic.name, part.partition_index) for topic in topics for part in topic.partitions
     )

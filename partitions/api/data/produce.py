@@ -60,11 +60,15 @@ TOPIC_ID_VERSION = 13
 """From this version, Produce identifies topics by id (KIP-516)."""
 
 SUCCESSOR_WAIT_US = 250_000
-"""A refused batch waits at most this long for its partition's new leader to be known. It is short
-because responses are sent in order, so other partitions wait too."""
+"""When this broker rejects a batch because it is handing over the partition's leadership, it delays
+the response at most this long, in order to name the new leader in it.
+
+The wait is short because a connection's responses are sent in order, so other partitions wait too.
+"""
 
 RECOMPRESSION_US = 100_000
-"""One request starts to recompress batches only for this long. The last batch may take longer."""
+"""One Produce request may spend this long on recompressing batches into their topic's codec. A
+batch that has been started is finished, and later ones keep the producer's codec."""
 _OPEN_CODE = ErrorCode.REQUEST_TIMED_OUT.value
 _OPEN_MESSAGE = "not committed in time; the batch may still become visible"
 _Part = schema.PartitionProduceResponse
@@ -83,7 +87,11 @@ class _Unfinished:
         self._topic = topic
 
     def done(self, outcome: AppendOutcome) -> None:
-        """Write the append's outcome into the response. This inlines `guarded` to save a call."""
+        """Write the outcome of this batch's append into the Produce response.
+
+        An unexpected exception closes the client's connection; it is caught here rather than by the
+        wrapper `guarded`, to save a call.
+        """
         produce, topic = self._produce, self._topic
         try:
             if outcome.error is not ErrorCode.NONE:
@@ -132,12 +140,13 @@ class _Produce(Gather[schema.ProduceResponse]):
         """These are the results of refused batches that wait until their partition's new leader is
         known."""
         self._late_us = 0
-        """At this time, the results in `_moving` stop waiting for new leaders."""
+        """At this time, the Produce response stops waiting to learn the new leaders of the
+        partitions whose leadership this broker is handing over (`_moving`)."""
         self._recompress_until_us = 0
         self._leaders = LeaderWatch(services.reactor, services.partitions)
         self.failed: str | None = None
-        """This is the reason of the last refusal. With acks=0 there is no response, so the
-        connection is closed with it."""
+        """This is the error message of the request's last refused batch, or None. With acks=0 there
+        is no response, so the connection is closed instead, and this is given as the reason."""
 
     def fault(self, error: Exception) -> None:
         """Report an unexpected exception, which closes the connection."""
@@ -265,8 +274,12 @@ class _Produce(Gather[schema.ProduceResponse]):
         records: memoryview,
         error: KafkaError | None,
     ) -> None:
-        """Continue with a batch whose schemas have been looked up, as if it were a request of its
-        own."""
+        """Append a batch that has waited for the validation of its schemas in the schema registry,
+        or refuse it with `error`.
+
+        The rest of the Produce request has been handled by now, so the batch is checked anew, and
+        gets its own call to the transaction coordinator if it needs one.
+        """
         header = parse_header(records)
         # The request has timed out or its client is gone. The batch is dropped, so the producer's
         # next batch must not be appended in its place.
@@ -291,8 +304,9 @@ class _Produce(Gather[schema.ProduceResponse]):
         self.arrived()
 
     def _may_recompress(self) -> bool:
-        """Return whether the request still has time to recompress. If not, its batches keep the
-        producer's codec."""
+        """Return whether this Produce request is still within its time limit (`RECOMPRESSION_US`)
+        for recompressing batches into their topic's codec. If not, its batches keep the producer's
+        codec."""
         now_us = self._services.reactor.now_us()
         self._recompress_until_us = self._recompress_until_us or now_us + RECOMPRESSION_US
         return now_us < self._recompress_until_us
@@ -306,8 +320,12 @@ class _Produce(Gather[schema.ProduceResponse]):
         acks: int,
         answer: _Part,
     ) -> None:
-        """Append the batch once the transaction coordinator has admitted it. If it is refused or
-        admitted too late, the connection's next batch must not take its place."""
+        """Hold a transactional batch back until the transaction coordinator confirms that the
+        partition belongs to the producer's open transaction, and then append it.
+
+        If the coordinator refuses, or answers after the request's timeout, the batch is recorded as
+        refused, so that the producer's next batch is not appended without it.
+        """
         assert self.transactional is not None
         answer.error_code, answer.error_message = _OPEN_CODE, _OPEN_MESSAGE
         self.expect()
@@ -381,7 +399,8 @@ class _Produce(Gather[schema.ProduceResponse]):
     def note_refused(
         self, topic: str, partition: int, header: BatchHeader, error: ErrorCode
     ) -> None:
-        """Record a refused batch, so that its successor cannot take its place."""
+        """Remember that an idempotent producer's batch was refused on this connection, so that its
+        next batch is refused too, instead of being appended after a gap in the sequence numbers."""
         origin = (self._context.connection_id, topic, partition)
         self._services.refused_batches.note(origin, header, error)
 
@@ -417,14 +436,19 @@ class _Produce(Gather[schema.ProduceResponse]):
             self._hint(topic, answer)
 
     def _is_moving(self, topic: Topic, answer: _Part) -> bool:
-        """Return whether the leader table still names this broker, although its replica has refused
-        the batch."""
+        """Return whether this broker seems to be handing over the partition's leadership: its
+        replica has rejected the batch as not the leader, but the last known leader is still this
+        broker."""
         leader = self._services.leadership.current_leader(topic, answer.index)
         return leader is not None and leader.node == self._services.node_id
 
     def _check(self) -> None:
-        """Complete the refused partitions whose new leader is known, or all of them once the
-        deadline has passed."""
+        """Re-examine the batches that were rejected during a leadership transfer, whose results
+        wait to name the new leader.
+
+        Finish each result whose new leader is known by now, or all of them once the deadline has
+        passed.
+        """
         self._leaders.stop()
         late = self._services.reactor.now_us() >= self._late_us
         moving, self._moving = self._moving, []
@@ -438,8 +462,8 @@ class _Produce(Gather[schema.ProduceResponse]):
             self._leaders.until(self._late_us, guarded(self._context, self._check))
 
     def _hint(self, topic: Topic | None, answer: _Part) -> None:
-        """Add the current leader to a partition's result, if it is known and is not this broker,
-        which has just refused."""
+        """Add the current leader to a partition's NOT_LEADER_OR_FOLLOWER result (KIP-951), unless
+        the leader is unknown or is this broker."""
         leader = self._services.leadership.current_leader(topic, answer.index)
         if leader is None or leader.node == self._services.node_id:
             return
@@ -459,7 +483,8 @@ class _Produce(Gather[schema.ProduceResponse]):
         )
 
     def cancel(self) -> None:
-        """Stop waiting, because the client has disconnected or the handler has failed."""
+        """Abandon the pending Produce response, because the client has disconnected or the handler
+        has failed."""
         self._leaders.stop()
         super().cancel()
 

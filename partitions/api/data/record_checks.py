@@ -31,10 +31,11 @@ RECORDS_MAX = 100_000
 NAMED_MAX = 10_000
 """One response names at most this many refused records."""
 _EXPANDED_RECORD_BYTES = 80
-"""This many bytes gained by decompression count as one record towards `RECORDS_MAX`."""
+"""For the limit on the records that one Produce request may decode (`RECORDS_MAX`), a batch counts
+as at least one record for each this many bytes by which decompression makes it grow."""
 _TIMESTAMP_MIN = -(2**62)
-"""Earlier timestamps are refused, because compaction stores a timestamp as a 64-bit distance from
-another one."""
+"""A record with a timestamp below this is refused. Compaction stores each timestamp as a 64-bit
+difference from another one, which could otherwise overflow."""
 NO_KEY = "has no key, and the topic is compacted (cleanup.policy)"
 _NO_KEY_FOR_TARGET = "has no key, and the target of this delay topic is compacted (cleanup.policy)"
 
@@ -53,8 +54,8 @@ class RecordsRefused(KafkaError):
         self.records = records
         """This lists each refused record's index in the batch, with its error message."""
         self.reasons = reasons
-        """This lists the entries of `records` with messages that lack their subject, such as
-        "record 3 of the batch"."""
+        """This lists each refused record's index with only the reason, that is, the error message
+        without its opening words "record 3 of the batch"."""
 
 
 class Starts:
@@ -81,13 +82,15 @@ class RecordChecks:
     __slots__ = ("_always", "_left", "_names_left", "starts")
 
     def __init__(self, always: bool = False) -> None:
-        """With `always`, the records of every batch are decoded, whatever the topic requires."""
+        """Set up the record checks for one Produce request. With `always`, the records of every
+        batch are decoded and checked, even if the topic's settings do not require that."""
         self._always = always
         self._left = RECORDS_MAX
         self._names_left = NAMED_MAX
         self.starts: Starts | None = None
-        """This has the first bytes of the last checked batch's keys and values, or None unless its
-        topic validates schemas."""
+        """This holds the first bytes of each key and value of the batch that was checked last,
+        which is where their schema ids are. It is None unless that batch's topic validates
+        schemas."""
 
     def check(
         self, batch: memoryview, header: BatchHeader, config: TopicConfig, now_ms: int
@@ -186,8 +189,11 @@ class RecordChecks:
             raise self.refused(code, sorted(reasons.items()))
 
     def refused(self, code: ErrorCode, reasons: list[tuple[int, str]]) -> RecordsRefused:
-        """Build the error for refused records. Each of `reasons` is a record's index and the rest
-        of a sentence about it."""
+        """Build the error for a batch that is refused because of some of its records.
+
+        Each of `reasons` is a record's index, and a text that completes the message "record N of
+        the batch ...".
+        """
         named = [
             (number, f"record {number} of the batch {reason}")
             for number, reason in reasons[: max(1, self._names_left)]
@@ -210,8 +216,11 @@ def _is_plausible(header: BatchHeader, accepted: range) -> bool:
 def _by_header(
     batch: memoryview, header: BatchHeader, accepted: range, now_ms: int
 ) -> tuple[memoryview, BatchHeader]:
-    """Check the timestamps of a batch that is too large to decode, using only its header. The
-    maximum is raised to now, so that retention does not delete the batch early."""
+    """Check the timestamps of a batch that is too large to decode, using only its header.
+
+    Return the batch and its header, with `max_timestamp` raised to at least the current time, so
+    that retention does not delete the batch early.
+    """
     for timestamp in (header.base_timestamp, header.max_timestamp):
         if timestamp != NO_TIMESTAMP and timestamp not in accepted:
             text = f"a record of the batch {_out_of_range(timestamp, accepted)}"

@@ -42,8 +42,9 @@ class RefusedBatches:
 
     def __init__(self) -> None:
         self._last: OrderedDict[tuple[Origin, int], tuple[int, int, ErrorCode]] = OrderedDict()
-        """Each value has the producer epoch and first sequence number of the batch that would
-        follow the refused one, and the error for it."""
+        """This has one entry for each connection, partition and producer id with a refused batch.
+        The value is the producer epoch and base sequence that the producer's next batch would have,
+        and the error code to give that batch."""
 
     def __len__(self) -> int:
         return len(self._last)
@@ -60,8 +61,11 @@ class RefusedBatches:
             self._last.popitem(last=False)
 
     def error_after(self, origin: Origin, header: BatchHeader) -> ErrorCode | None:
-        """Return the error for a batch that directly follows a refused one. For any other batch,
-        forget the refusal and return None."""
+        """Return the error code for a batch whose sequence number directly follows that of its
+        producer's last refused batch, since it must be refused too.
+
+        For any other batch, return None, and forget that producer's refused batch.
+        """
         last = self._last.get((origin, header.producer_id))
         if last is None:
             return None

@@ -32,8 +32,8 @@ REFRESH_US: Final = 10_000_000
 """After this time, a cached schema is looked up again in the background, while batches that use it
 still pass."""
 STALE_US: Final = 60_000_000
-"""If a cached schema has not been looked up for this long, batches that use it wait for a new
-lookup."""
+"""A schema that is cached as valid is trusted for this long after it was last looked up in the
+schema registry. After that, produced batches that use it wait for a new lookup."""
 KNOWN_MAX: Final = 100_000
 ASKED_MAX: Final = 100
 """One lookup in the registry covers at most this many schemas."""
@@ -43,20 +43,21 @@ _BATCH_BYTES, _RECORD_BYTES = 2048, 64
 _SIZES: Final = {b"\0": 5, b"\1": 17}
 
 Origin = tuple[int, int]
-"""Batches keep their order within one origin: a connection id and the partition's Raft group."""
+"""This pairs a client's connection id with a partition's Raft group id. Produced batches with the
+same pair keep their order while they wait for the schema registry."""
 Continue = Callable[[memoryview, KafkaError | None], None]
 
 
 class Use(NamedTuple):
-    """This identifies one schema as used by the keys or the values of one topic. It is the key of
-    the cache."""
+    """This identifies a schema together with where a record uses it: in the keys or the values of
+    one topic. The cache of the schema registry's answers is keyed by it."""
 
     topic_id: bytes
     field: str
     strategy: str
     schema: bytes
-    """This is a zero byte and the schema's id, or a one and its GUID. It is empty if a record names
-    no schema."""
+    """This identifies the schema as the record does: the byte 0 followed by a schema id, or the
+    byte 1 followed by a GUID. It is empty for a record that names no schema."""
 
 
 class Lookup(Protocol):
@@ -90,8 +91,13 @@ class SchemaChecks:
     def __init__(
         self, reactor: Reactor, lookup: Lookup, subject_topics: Callable[[str, str], list[str]]
     ) -> None:
-        """`subject_topics` is `DelayTopicRules.subject_topics`, which returns the topics whose
-        subjects count for a topic."""
+        """Set up schema validation for one broker, with `lookup` as its access to the schema
+        registry.
+
+        `subject_topics(topic, field)` returns the topics under whose subjects a schema may be
+        registered to be valid for `topic`. That is the topic itself, except for delay topics
+        (`DelayTopicRules.subject_topics`).
+        """
         self._subject_topics = subject_topics
         self.waiting: dict[Origin, deque[_Waiting]] = {}
         self._reactor = reactor
@@ -110,11 +116,12 @@ class SchemaChecks:
         starts: Starts | None,
         go_on: Continue,
     ) -> bool:
-        """Return False if the validated batch may be appended now, or queue it for a lookup and
-        return True.
+        """Hold a produced batch back if its schemas, or those of an earlier batch from the same
+        `origin`, must first be looked up in the schema registry. Return True if it is held, and
+        False if it may be appended now.
 
-        A queued batch is passed to `go_on` later, as a copy and with its error or None. Raise
-        KafkaError if too many bytes are queued.
+        A copy of a held batch is later passed to `go_on`, with its error or None. Raise KafkaError
+        if too many bytes are held already.
         """
         is_first = origin not in self.waiting
         if is_first and (starts is None or self._begin_with_known(topic, config, starts)):
@@ -134,8 +141,12 @@ class SchemaChecks:
         return True
 
     def _begin_with_known(self, topic: Topic, config: TopicConfig, starts: Starts) -> bool:
-        """Return whether all keys and values begin with cached schema ids. The cost of this usual
-        case does not depend on the number of records."""
+        """Return whether every key and value that the topic validates begins with a schema id that
+        is cached as valid, and no record may name a schema in a header.
+
+        This is the fast path for the usual batch. Its cost does not depend on the number of
+        records.
+        """
         uses = (
             Use(topic.topic_id, name, strategy, start)
             for name, strategy in _checked_fields(config)
@@ -160,7 +171,12 @@ class SchemaChecks:
     def _ask(
         self, topic: str, uses: list[Use], on_done: Callable[[list[bool] | str], None]
     ) -> None:
-        """Look the schemas up under each topic whose subjects count for this one."""
+        """Ask the schema registry whether each schema in `uses` is registered for `topic`, and call
+        `on_done` with one boolean for each, or with the reason why the lookup failed.
+
+        For a delay topic, the subjects of a topic to which it delivers may count instead or as
+        well.
+        """
         questions: dict[str, list[Use]] = {}
         for use in uses:
             for name in self._subject_topics(topic, use.field):
@@ -180,8 +196,12 @@ class SchemaChecks:
             self._lookup.ask(name, asked, partial(answered, name))
 
     def _note(self, uses: list[Use], answer: list[bool] | str) -> None:
-        """Update the cache with a lookup's result. If `answer` is a string, there is no result, and
-        cached schemas are renewed."""
+        """Update the cache of valid schemas with the registry's `answer`, which has one boolean for
+        each of `uses`.
+
+        If `answer` is a string, the lookup has failed. The schemas that were already cached then
+        stay valid, as if they had just been looked up.
+        """
         for at, use in enumerate(uses):
             was_known = self._known.pop(use, None) is not None
             if was_known if isinstance(answer, str) else answer[at]:
@@ -196,8 +216,12 @@ class SchemaChecks:
         boundary_of(self._reactor).run("schemas of records", self._advance, origin)
 
     def _advance(self, origin: Origin) -> None:
-        """Look up the unknown schemas of the origin's first queued batch, or release that batch if
-        its outcome is decided."""
+        """Work on the oldest batch that waits for schema validation in the queue of `origin` (a
+        connection and a partition).
+
+        If it has schemas that are not cached, look them up in the registry. Otherwise, or if it has
+        already failed, dequeue it and pass it to its callback.
+        """
         queue = self.waiting[origin]
         first = queue[0]
         if not first.refused and not first.failure:

@@ -20,8 +20,8 @@ from partitions.storage.readers.pool import ReadPool
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DataServices(BaseServices):
-    """This gives the handlers of Produce and Fetch the replicas, the memory budgets, and the state
-    that outlives a request."""
+    """This bundles what the handlers of Produce and Fetch may use of the broker: its replicas, its
+    memory limits, and state that outlives a request, such as fetch sessions."""
 
     node_id: int
     partitions: Partitions

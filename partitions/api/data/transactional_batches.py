@@ -32,7 +32,8 @@ Continue = Callable[[ErrorCode], None]
 
 
 class _Waiting:
-    """This is a batch that waits for the transaction coordinator to admit it."""
+    """This is a produced batch that is held back until the transaction coordinator confirms that
+    its partition belongs to the producer's open transaction."""
 
     __slots__ = ("_go_on", "_has_own_epoch", "_last_batch", "error", "header", "replica")
 
@@ -50,13 +51,14 @@ class _Waiting:
         self._go_on = go_on
 
     def decide(self, error: ErrorCode) -> None:
-        """Pass on the coordinator's verdict, unless a marker has ended the transaction in this
+        """Call the batch's callback with the transaction coordinator's answer `error`. Turn a
+        success into INVALID_TXN_STATE if a commit or abort marker has ended the transaction in this
         partition meanwhile.
 
-        The verdict was then about the ended transaction, and appending the batch would open one
-        that nobody ends. The check is unnecessary if each transaction has its own epoch: the epoch
-        then shows that the batch is late, and a marker with the batch's epoch belongs to the
-        previous transaction.
+        The answer was then about the ended transaction, and appending the batch would open one that
+        nobody ends. The check is unnecessary if each transaction has its own producer epoch
+        (KIP-890): the epoch then shows that the batch is late, and a marker with the batch's epoch
+        belongs to the previous transaction.
         """
         producer_id, epoch = self.header.producer_id, self.header.producer_epoch
         ended = self.replica.last_batch_of(producer_id) != self._last_batch
@@ -86,7 +88,9 @@ class WaitingBatches:
         )
 
     def add(self, waiting: _Waiting) -> None:
-        """Queue a batch until `answered` is called for it and for all batches before it."""
+        """Queue a batch that waits for the transaction coordinator. It is released once the
+        coordinator has answered for it, and for all earlier batches of its producer and
+        partition."""
         key = waiting.replica.group, waiting.header.producer_id
         self._queues.setdefault(key, deque()).append(waiting)
 
@@ -104,8 +108,9 @@ class WaitingBatches:
 
 
 class TransactionalBatches:
-    """This collects the batches of one Produce request that need admission, and asks the
-    transaction coordinator once for all."""
+    """This collects the batches of one Produce request whose partitions the transaction coordinator
+    must first add to the transaction, or verify as part of it. It asks the coordinator once for all
+    of them."""
 
     __slots__ = ("_admission", "_all", "_producer", "_transactional_id", "_version", "_waiting")
 
@@ -124,8 +129,11 @@ class TransactionalBatches:
         self._waiting: list[_Waiting] = []
 
     def anew(self) -> TransactionalBatches:
-        """Return an empty collection for the same request, for a batch that becomes ready after
-        `ask` was called."""
+        """Return a new, empty `TransactionalBatches` for the same Produce request.
+
+        It is needed for a batch that had to wait for schema validation, and so missed this object's
+        single call to the transaction coordinator.
+        """
         return TransactionalBatches(
             self._admission, self._all, self._transactional_id, self._version
         )
@@ -154,14 +162,17 @@ class TransactionalBatches:
             )
 
     def add(self, replica: Replica, header: BatchHeader, go_on: Continue) -> None:
-        """Queue a batch for admission. `go_on` gets the coordinator's verdict some time after
-        `ask`."""
+        """Queue a batch whose partition the transaction coordinator must confirm as part of the
+        transaction. After `ask` has sent the question, `go_on` is called with the coordinator's
+        error code."""
         waiting = _Waiting(replica, header, self._version >= ADDS_VERSION, go_on)
         self._all.add(waiting)
         self._waiting.append(waiting)
 
     def ask(self) -> None:
-        """Ask the transaction coordinator to admit the partitions of all queued batches."""
+        """Ask the transaction coordinator, in one call, to add the partitions of all queued batches
+        to the producer's transaction. For an older producer, which adds them itself, the
+        coordinator only verifies that."""
         if self._producer is None or not self._waiting:
             return
         # a partition may have thousands of batches in a request

@@ -70,8 +70,8 @@ class VersionRange(NamedTuple):
 
 
 class VersionsHandler:
-    """This handles ApiVersions with the fixed list of the API registry. Our own requests are listed
-    only to our own client."""
+    """This handles ApiVersions, from a fixed list of the APIs that the broker serves. The requests
+    that quorate adds to Kafka's protocol are listed only to quorate's own client."""
 
     __slots__ = ("_keys", "_with_own")
 

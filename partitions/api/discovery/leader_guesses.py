@@ -56,11 +56,12 @@ class LeaderGuesses:
         return []
 
     def leader(self, partition: Partition, known: Leader | None) -> Leader | None:
-        """Return the leader to report to clients: `known`, or a guess.
+        """Return the partition leader to report to clients: `known`, or a guess if most replicas
+        are on the other side of a network partition.
 
         `known` is the last leader that this broker has heard of, if that one is live. Without a
-        controller, this broker does not learn of elections beyond the cut, so an unreachable
-        `known` is only the first guess.
+        controller, this broker does not learn of elections on the other side, so an unreachable
+        `known` is reported in rotation with the other unreachable replicas.
         """
         nodes = self.candidates(partition)
         if not nodes:

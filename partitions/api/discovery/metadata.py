@@ -95,8 +95,8 @@ def controller_node(services: DiscoveryServices, brokers: Mapping[int, _Broker])
 
 
 class _View:
-    """This builds one Metadata response from one image, and collects the brokers that the response
-    has to list."""
+    """This builds one Metadata response from one snapshot of the cluster's metadata, and collects
+    the brokers that the response has to list."""
 
     __slots__ = (
         "_context",
@@ -195,8 +195,8 @@ class _View:
         )
 
     def add_partitions(self) -> Iterator[None]:
-        """Fill in the partitions of all topics, yielding after each so that the caller can
-        pause."""
+        """Add the partitions to the topics of the Metadata response. The generator yields after
+        each partition, so that the caller can let other work run."""
         for topic, partitions in self._empty:
             for number, partition in enumerate(topic.partitions):
                 partitions.append(self._partition(number, partition))
@@ -221,14 +221,20 @@ class _View:
         )
 
     def _list_candidates(self, partition: Partition) -> None:
-        """List the partition's possible leaders among the brokers, because clients close their
-        connections to unlisted brokers."""
+        """Add to the response's list of brokers those that are cut off from this broker and may
+        lead the partition.
+
+        They may be reported as its leader later, and clients close their connections to brokers
+        that are not listed.
+        """
         nodes = [node for node in self._guesses.candidates(partition) if node not in self.brokers]
         unlisted = [self._image.brokers[node] for node in nodes]
         self.brokers.update(reachable_brokers(unlisted, self._context.listener))
 
     def _list_coordinators(self) -> None:
-        """List the unreachable brokers that FindCoordinator may guess as coordinators."""
+        """Add to the response's list of brokers those that are cut off from this broker and may
+        lead a partition of the coordinators' internal topics, since FindCoordinator may name
+        them."""
         for name in sorted(INTERNAL_TOPICS):
             topic = self._image.topic(name)
             for partition in topic.partitions if topic is not None else ():
@@ -273,8 +279,8 @@ class Operations(NamedTuple):
 def handle(
     services: DiscoveryServices, context: RequestContext, request: schema.MetadataRequest
 ) -> _Answer:
-    """Handle Metadata from this broker's image, and start to create missing topics if the client
-    may."""
+    """Handle Metadata from this broker's copy of the cluster's metadata. If requested topics do not
+    exist, and the client may auto-create them, start their creation."""
     wanted = _asked_topics(context, request)
     operations = Operations(
         request.include_topic_authorized_operations,
@@ -338,8 +344,8 @@ def _asked_topics(context: RequestContext, request: schema.MetadataRequest) -> l
 
 
 class _Question(NamedTuple):
-    """This holds what one Metadata request asks for, and finds its response in the cache or builds
-    it."""
+    """This holds the parameters of one Metadata request. Its `answer` takes the response from the
+    cache, or builds it."""
 
     services: DiscoveryServices
     context: RequestContext
@@ -365,8 +371,12 @@ class _Question(NamedTuple):
         return self._encoded(generation, view.response(topics, self.operations.cluster))
 
     def _steps(self) -> Steps:
-        """Build a large response in steps. It shows the image as of the first step, and each
-        partition's leader as of the step that adds it."""
+        """Build a large Metadata response as a generator, which yields between steps so that other
+        work can run.
+
+        Topics and replicas are shown as they were at the first step, and each partition's leader as
+        it is at the step that adds the partition.
+        """
         services = self.services
         guesses, unfinished = LeaderGuesses(services), services.unfinished_topics()
         generation = self._generation(guesses, unfinished)

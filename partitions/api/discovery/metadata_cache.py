@@ -12,11 +12,11 @@ ENTRIES_MAX = 64
 or list of topics."""
 ENTRY_BYTES_MAX = 4 * 1024 * 1024
 BYTES_MAX = 16 * 1024 * 1024
-"""This limits all cached responses together, because in a large cluster they could exhaust the
-memory."""
+"""All cached Metadata responses together take at most this many bytes. Without a limit, those of a
+large cluster could exhaust the memory."""
 _HEAD_BYTES = 8
-"""A response begins with its size and correlation id, which are not cached because the session
-writes them."""
+"""The first this many bytes of an encoded response are its size and correlation id. They are not
+cached, because the connection writes them for each request."""
 
 
 def _throttle_at(version: int) -> int | None:
@@ -39,8 +39,11 @@ def encode(version: int, answer: wire.metadata.MetadataResponse) -> EncodedBody:
 
 
 class MetadataCache:
-    """This is a broker's cache of encoded Metadata responses. `generation` identifies the state
-    from which they were built, and a new one empties the cache."""
+    """This is a broker's cache of encoded Metadata responses.
+
+    Callers pass a `generation`, a value that changes whenever the metadata or the leaders do. The
+    cache is emptied when it gets a new one.
+    """
 
     __slots__ = ("_bodies", "_bytes", "_generation", "hits", "misses")
 

@@ -34,15 +34,19 @@ class MetadataQueue:
 
     def __init__(self) -> None:
         self._waiting: OrderedDict[Hashable, _Job] = OrderedDict()
-        """These responses have not been begun yet. An equal request finds its job here by its key,
-        and joins it."""
+        """These are the queued Metadata responses whose building has not begun, keyed by what the
+        request asks for. Requests with the same key share one response."""
         self._is_busy = False
 
     def add(
         self, reactor: Reactor, question: Hashable, steps: Steps
     ) -> CancellablePending[EncodedBody]:
-        """Queue a response for the request key `question`. The generator `steps` builds it, and
-        yields wherever other work may run."""
+        """Queue the building of a large Metadata response, and return it as a pending response.
+
+        The generator `steps` builds it, and yields wherever other work may run. `question`
+        identifies what the request asks for; queued requests with an equal `question` share one
+        response.
+        """
         answer = CancellablePending[EncodedBody]()
         self._waiting.setdefault(question, _Job(steps, [])).answers.append(answer)
         if not self._is_busy:
@@ -64,7 +68,8 @@ class MetadataQueue:
 
 
 def _advance(job: _Job) -> bool:
-    """Run one step of a job. Return True if the job is finished, or all its clients have
+    """Run the next step of building a Metadata response, and if that finishes it, send it to all
+    clients that wait for it. Return True if it is finished, or all those clients have
     disconnected."""
     if all(answer.done for answer in job.answers):
         return True

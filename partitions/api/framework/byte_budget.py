@@ -5,9 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable
 
 ADDRESS_PARTS = 2
-"""The fair share of one client address is the budget's limit divided by this number."""
+"""One client address's share of a `ByteBudget` (a memory limit for all connections) is the limit
+divided by this number: one half."""
 OVERDRAFT_PARTS = 4
-"""A limit may be overdrawn by itself divided by this number."""
+"""A `ByteBudget` counts as full when its memory limit is exceeded by the limit divided by this
+number: by one quarter."""
 NOBODY = ""
 
 
@@ -29,17 +31,18 @@ class ByteBudget:
     __slots__ = ("_crowding", "_held", "_waiting", "limit", "used")
 
     def __init__(self, limit: int) -> None:
-        """Create an unused budget of `limit` bytes."""
+        """Create a memory limit of `limit` bytes for all client connections together, with no bytes
+        in use."""
         self.limit = limit
         self.used = 0
         self._held: dict[str, int] = {}
         self._crowding: set[str] = set()
-        """These client addresses have reached their share of the limit."""
+        """These client addresses each use at least their share (one half) of the memory limit."""
         self._waiting: dict[int, tuple[str, Callable[[], None]]] = {}
 
     def available(self, address: str) -> int:
-        """Return how many bytes `address` may still take. The result is negative if the budget is
-        overdrawn."""
+        """Return how many more bytes of memory the client at `address` may use. The result is
+        negative if more than the limit is in use already."""
         free = self.limit - self.used
         if address not in self._crowding:
             return free
@@ -48,22 +51,26 @@ class ByteBudget:
 
     @property
     def is_contended(self) -> bool:
-        """Return whether the budget is used up, in total or for any one client address."""
+        """Return whether the memory in use has reached the limit, or any one client address has
+        reached its share of the limit."""
         return self.used >= self.limit or bool(self._crowding)
 
     def is_short(self, address: str) -> bool:
-        """Return whether the budget is used up, in total or for `address`."""
+        """Return whether the memory in use has reached the limit, or the client at `address` has
+        reached its share of the limit."""
         return self.used >= self.limit or address in self._crowding
 
     def is_full(self, address: str) -> bool:
-        """Return whether even the overdraft is used up, in total or for `address`."""
+        """Return whether the memory in use exceeds the limit by a quarter or more, or the client at
+        `address` exceeds its share of the limit by that much."""
         if self.used >= self.limit + self.limit // OVERDRAFT_PARTS:
             return True
         share = self.limit // ADDRESS_PARTS
         return address in self._crowding and self._held[address] >= share + share // OVERDRAFT_PARTS
 
     def take(self, size: int, address: str = NOBODY) -> None:
-        """Charge `size` bytes to `address`, even if that overdraws the budget."""
+        """Count `size` bytes of memory as used by the client at `address`, even if that exceeds the
+        limit."""
         self.used += size
         if address:
             held = self._held[address] = self._held.get(address, 0) + size
@@ -71,7 +78,8 @@ class ByteBudget:
                 self._crowding.add(address)
 
     def release(self, size: int, address: str = NOBODY) -> None:
-        """Release `size` bytes, and notify waiting callers if there is space again."""
+        """Count `size` bytes of memory as no longer used by the client at `address`. If there is
+        space again, run the callbacks that were registered with `watch`."""
         was_over = self.used >= self.limit
         self.used -= size
         left = self._held.pop(address, 0) - size if address else 0

@@ -37,8 +37,9 @@ class RequestContext(NamedTuple):
     received_us: int
     """This is the monotonic time at which the request was decoded."""
     on_fault: Callable[[int, Exception], None]
-    """Call this with the API key and an unexpected exception. It reports the exception to the
-    process's `Boundary`, and closes the connection."""
+    """A handler calls this with the API key and an unexpected exception. It closes the client's
+    connection, and reports the exception to the process's handler of unexpected exceptions
+    (`Boundary`)."""
 
 
 def guarded(context: RequestContext, callback: Callable[P, None]) -> Callable[P, None]:
@@ -91,8 +92,9 @@ class CancellablePending(Pending[R | FailedResponse]):
     __slots__ = ()
 
     def resolve_with(self, make: Callable[[], R]) -> None:
-        """Resolve with `make()`, or with a `FailedResponse` if that raises an exception. The
-        exception does not reach the caller."""
+        """Complete this pending response with the result of `make()`. If `make` raises an
+        exception, complete it with a `FailedResponse` instead; the exception does not reach the
+        caller."""
         body: R | FailedResponse
         try:
             body = make()

@@ -40,11 +40,12 @@ item's result."""
 
 
 class RequestItems(Generic[A]):
-    """This collects the results of a request's items in order, and the items that go to the
-    controller.
+    """This collects the items of an admin request (such as its topics or ACLs): the result of each,
+    and which of them are to be forwarded to the controller.
 
-    `answers` has every result. `open`, `asked` and `subjects` are parallel lists with the result,
-    the arguments and the audit text of each forwarded item.
+    `answers` has every item's result, in the order of the request. `open`, `asked` and `subjects`
+    are parallel lists with the result, the arguments and the audit log's text of each item to
+    forward.
     """
 
     __slots__ = ("answers", "asked", "open", "subjects")
@@ -69,8 +70,8 @@ class RequestItems(Generic[A]):
         self.answers.append(answer)
 
     def refuse_after(self, allowed: int, code: ErrorCode, message: str) -> None:
-        """Keep the first `allowed` items that were to be forwarded, and refuse the others with this
-        error."""
+        """Limit the request's items (such as topics) that go to the controller to the first
+        `allowed`. The others get this error as their result, and are not forwarded."""
         for answer in self.open[allowed:]:
             fail(answer, code, message)
         for some in (self.open, self.asked, self.subjects):
@@ -90,8 +91,9 @@ class Mutations(NamedTuple):
     partitions: Callable[[Mapping[str, Any]], int]
     """This function returns how many partitions one item creates or deletes."""
     strict_since: int
-    """From this version of the request, clients know THROTTLING_QUOTA_EXCEEDED. Older ones are only
-    delayed."""
+    """From this version of the request, a client that is over its `controller_mutation_rate` gets
+    THROTTLING_QUOTA_EXCEEDED. With older versions, the request is carried out, and the client is
+    only throttled."""
 
 
 class ControllerCall(CancellablePending[R], Generic[A, R]):
@@ -117,8 +119,12 @@ class ControllerCall(CancellablePending[R], Generic[A, R]):
         self._timeout = timeouts.add(when_us, self._expire)
 
     def limit(self, ask: Callable[[], None], allowed: int) -> None:
-        """Refuse all but the first `allowed` items for exceeding the client's quota, and call `ask`
-        to forward any that remain."""
+        """Apply the client's `controller_mutation_rate`, which allows only the first `allowed`
+        topics of the request.
+
+        The others get THROTTLING_QUOTA_EXCEEDED. If any topics remain, call `ask` to forward them
+        to the controller; otherwise respond at once.
+        """
         if self.done:
             return
         self._items.refuse_after(allowed, ErrorCode.THROTTLING_QUOTA_EXCEEDED, QUOTA_MESSAGE)

@@ -14,8 +14,9 @@ from partitions.api.framework.topic_creation import TopicCreation, new_topic
 from partitions.internal_topics import CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE
 
 KEEP_ALL = {"retention.ms": "-1", "retention.bytes": "-1"}
-"""These settings disable retention, for brokers of earlier releases, which do not compact the
-coordinators' topics."""
+"""The coordinators' internal topics, such as `__consumer_offsets`, are created with these settings,
+which disable retention. Brokers of earlier releases do not compact these topics, and would
+otherwise delete records that are still needed."""
 WAITING_MAX = 10_000
 
 
@@ -32,8 +33,12 @@ class CoordinatorTopic:
         image: Callable[[], MetadataImage],
         calls: ControllerCalls,
     ) -> None:
-        """`prefix` begins the names of the settings for the topic's size, such as `offsets.topic`.
-        `users` names what needs the topic, for the log."""
+        """Prepare to create the internal topic `name` on demand.
+
+        `prefix` is the common start of the broker settings that configure the topic, such as
+        `offsets.topic`. `users` says who needs the topic, for the log message if its creation
+        fails.
+        """
         self._name, self._prefix = name, prefix
         self._live = live
         self._image = image
@@ -72,8 +77,8 @@ class CoordinatorTopic:
 
 
 class CoordinatorTopics(NamedTuple):
-    """This holds the creators of the three coordinator topics, in the order of FindCoordinator's
-    key types."""
+    """This holds the objects that create `__consumer_offsets`, `__transaction_state` and
+    `__share_group_state` on demand. FindCoordinator's `key_type` is an index into this tuple."""
 
     offsets: CoordinatorTopic
     transactions: CoordinatorTopic

@@ -14,11 +14,14 @@ from partitions.api.framework.context import Answer, CancellablePending, R, Requ
 from raftlog.timeouts import Timeout, Timeouts
 
 TIMEOUT_MS_MAX = 120_000
-"""A longer timeout in a client's request is reduced to this."""
+"""A broker waits at most this many milliseconds for a write, even if the client's request sets a
+longer timeout."""
 AT_ONCE_MS = 500
-"""This is the actual timeout of a write that requests a timeout of 0. Clients expect a result even
-then, because a Kafka broker writes before it checks the time, but here the commit has to come
-first."""
+"""A write request that sets a timeout of 0 gets this many milliseconds instead.
+
+Clients expect a result even then, because a Kafka broker writes before it checks the time. Here a
+result needs a Raft commit, which takes a moment.
+"""
 
 
 def write_due_us(context: RequestContext, timeout_ms: int) -> int:
@@ -44,12 +47,14 @@ class Gather(CancellablePending[R]):
         self._missing = 0
 
     def expect(self) -> None:
-        """Count one more part that the response has to wait for."""
+        """Make the response wait for one more result, such as that of one partition. Call `arrived`
+        when that result is there."""
         self._missing += 1
 
     def start(self, body: R, timeouts: Timeouts, when_us: int) -> Answer[R]:
-        """Return `body` if no part is missing. Otherwise return this object, which resolves with
-        `body` at the latest at `when_us`."""
+        """Return the response `body` at once if all expected results have arrived. Otherwise return
+        this object as a pending response, which sends `body` after the last result, or at the
+        deadline `when_us`."""
         if self._missing == 0:
             return self.finish(body)
         self._finish = partial(self.finish, body)
@@ -57,19 +62,21 @@ class Gather(CancellablePending[R]):
         return self
 
     def arrived(self) -> None:
-        """Count one part as finished. Call this exactly once for each part, after writing its
-        result."""
+        """Report that one of the results announced with `expect` has been written into the
+        response. Call this exactly once for each; the last one completes the response."""
         self._missing -= 1
         if self._missing == 0 and self._timeout is not None and not self.done:
             self._timeout.cancel()
             self._complete()
 
     def finish(self, body: R) -> R:
-        """Return the response to send. Subclasses override this to complete it."""
+        """Return the response to send, once all results have arrived or the timeout has passed. By
+        default that is `body` unchanged; subclasses override this to add final fields."""
         return body
 
     def cancel(self) -> None:
-        """Cancel the timeout, and ignore the parts that still arrive."""
+        """Abandon the pending response: cancel its timeout, and ignore the results that still
+        arrive."""
         if self._timeout is not None:
             self._timeout.cancel()
         self._finish = None

@@ -19,15 +19,19 @@ from raftlog.types import ReplicaId
 
 BATCH_BYTES_MAX: Final = FRAME_BYTES_MAX - 1024
 APPEND: Final = tuple_of(topic_id=Id(16), partition=Int(0, 2**31 - 1), batch=Bytes(BATCH_BYTES_MAX))
-"""This is the schema of the arguments of an operation that appends a batch."""
+"""This is the CBOR schema for the arguments of an RPC that asks a partition's leader to append a
+batch."""
 
 Reply = Callable[[Sequence[int] | KafkaError], None]
 """Such a callback receives the results of an operation on a leader, or its error."""
 
 
 class LeaderOperation:
-    """This is both the caller and the server of one operation on partition leaders. It never
-    retries, because only its user knows whether that is safe."""
+    """This implements both sides of one broker-to-broker RPC that runs on a partition's leader: it
+    sends the calls, and serves those that arrive.
+
+    It never retries a call, because only the caller knows whether that is safe.
+    """
 
     def __init__(
         self,
@@ -61,8 +65,11 @@ class LeaderOperation:
         return leader.node
 
     def call(self, topic: Topic, partition: int, arguments: Sequence[object], done: Reply) -> None:
-        """Run the operation on the partition's leader, and call `done` once, immediately or within
-        the timeout. After an error, the operation may still take effect."""
+        """Send this RPC to the broker that leads the partition, and call `done` once with the
+        results or a KafkaError, immediately or within the RPC's timeout.
+
+        After an error, the RPC may still take effect on the leader.
+        """
 
         def answered(answer: RpcAnswer) -> None:
             failure = (ErrorCode.LEADER_NOT_AVAILABLE, answer.message)
@@ -93,7 +100,8 @@ class LeaderOperation:
 
 
 def appended(outcome: AppendOutcome, *results: int) -> Sequence[int] | KafkaError:
-    """Return the reply of an operation that has appended a batch."""
+    """Return the reply for an RPC that has tried to append a batch on a partition's leader:
+    `results` if the append succeeded, and otherwise a KafkaError."""
     if outcome.error:
         return KafkaError(outcome.error, outcome.message or outcome.error.name)
     return results

@@ -24,8 +24,9 @@ from raftlog.thresholds import threshold
 
 CONFIRMED_AT_ONCE_MAX = threshold(64, tiny=(4,))
 HEARTBEATS_US, LOOK_US = 1_000_000, 50_000
-"""More than `CONFIRMED_AT_ONCE_MAX` replicas wait up to `HEARTBEATS_US` for the brokers'
-heartbeats, and check for them every `LOOK_US`."""
+"""If a read needs the leadership of more than `CONFIRMED_AT_ONCE_MAX` partitions confirmed, it
+first waits up to `HEARTBEATS_US` for the regular heartbeats between brokers, which confirm all of
+them at once. It checks for those every `LOOK_US`."""
 
 
 def confirm(

@@ -1,4 +1,6 @@
-"""Finds the replica that may serve a client's request for a partition, or the error."""
+"""Finds this broker's replica of a partition for a client's request, and raises the right Kafka
+error, such as NOT_LEADER_OR_FOLLOWER, if that replica may not serve it. Also looks up the leaders
+and addresses that responses report."""
 
 from __future__ import annotations
 
@@ -25,8 +27,9 @@ _E_co = TypeVar("_E_co", covariant=True)
 
 
 class NodeEndpoint(Protocol[_E_co]):
-    """This stands for the constructor of `NodeEndpoint`, of which several responses have their own
-    class."""
+    """This is the type of a constructor that builds a response's entry for one broker's address
+    (KIP-951). Produce, Fetch and other responses each have their own class `NodeEndpoint` with
+    these fields."""
 
     def __call__(self, *, node_id: int, host: str, port: int, rack: str | None) -> _E_co: ...
 

@@ -67,8 +67,8 @@ class ApiSettings:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BaseServices:
-    """Every family of handlers gets these services, and adds what it needs in its own `services`
-    module."""
+    """These are the parts of the broker that every API handler may use. Each package of handlers,
+    such as `data` or `admin`, adds further fields in a subclass in its own `services` module."""
 
     reactor: Reactor
     timeouts: Timeouts
@@ -84,8 +84,9 @@ class ItemOutcome(NamedTuple):
     error: ErrorCode
     message: str | None = None
     values: Mapping[str, Any] = {}
-    """These are the values that the operation returns for a successful item. The operation's
-    description names them."""
+    """These are the named values that the controller returns for a successful item of a request,
+    such as a new topic's id. `metadata.quorum.controller_operations` lists them for each
+    operation."""
 
 
 class ControllerReply(NamedTuple):
@@ -148,11 +149,11 @@ class ControllerRequests(Protocol):
     def use_mutations(
         self, user: str, client_id: str, counts: Sequence[int], strict: bool, on_done: OnAllowed
     ) -> None:
-        """Charge the partitions that a client wants to create or delete to its quota
-        (`ClientQuotas.mutate`).
+        """Charge the partitions that a client wants to create or delete to its
+        `controller_mutation_rate` quota (`ClientQuotas.mutate`).
 
-        `counts` has one number for each topic. `on_done` runs once, with the number of topics that
-        are allowed.
+        `counts` has the number of partitions for each topic. `on_done` runs once, with the number
+        of topics that the quota allows.
         """
 
     def allocate_producer_id(self, on_done: Callable[[ProducerIdReply], None]) -> None:
@@ -189,13 +190,13 @@ class Partitions(Protocol):
 
     @property
     def readers(self) -> ReadPool:
-        """This pool reads records that are not in memory, and makes large reads share the event
-        loop."""
+        """Return the thread pool that reads records from the disk. It also limits how many bytes
+        the broker reads in one iteration of its event loop."""
 
     @property
     def redundancy(self) -> Redundancy:
-        """This reports which replicas are behind, and which Raft groups depend on a given
-        broker."""
+        """Return the object that reports which replicas are behind, and which Raft groups may be
+        unable to accept writes if a given broker stops."""
 
     @property
     def has_space_to_follow(self) -> bool:
@@ -204,7 +205,8 @@ class Partitions(Protocol):
 
     @property
     def disk_backlog(self) -> WriteBacklog:
-        """This reports whether the disk has fallen behind with writes."""
+        """Return the object that reports whether the broker's disk has fallen behind with
+        writes."""
 
     def replica(self, topic_id: bytes, partition: int) -> Replica | None:
         """Return this broker's replica of a partition, or None if it has none."""
@@ -254,18 +256,22 @@ class Configs(Protocol):
         """Return why this broker cannot use the object store, or None if nothing is wrong."""
 
     def tiers(self, topic_id: bytes) -> Mapping[int, PartitionTiers]:
-        """Return the state of the topic's tiered partitions that this broker leads, by partition
-        number."""
+        """Return the state of tiered storage for each of the topic's partitions that this broker
+        leads, by partition number."""
 
     def compactions(self, topic_id: bytes) -> Sequence[CompactedPartition]:
-        """Return the state of compaction of each of the topic's replicas on this broker."""
+        """Return the progress of log compaction for each of the topic's replicas on this broker."""
 
     def warnings(self) -> Sequence[HealthWarning]:
         """Return the problems that this broker has noticed while running, for the health report."""
 
     def resume_tiering(self, topic: str, partition: int, stop_id: str) -> bool:
-        """Resume the stopped tiering of a partition that this broker leads. Return False unless
-        `stop_id` identifies its current stop."""
+        """Restart the uploads to the object store for a partition that this broker leads, after
+        they have stopped.
+
+        `stop_id` is the id that the leader reported when it stopped them. Return False, and do
+        nothing, if it is not the current one.
+        """
 
     def take_over(
         self,
@@ -274,7 +280,12 @@ class Configs(Protocol):
         is_trial: bool,
         is_forced: bool,
     ) -> None:
-        """Make the cluster the owner of its objects in tiered storage."""
+        """Make this cluster the owner of its data in the object store of tiered storage, in place
+        of another cluster that uses the same objects, and call `done` with the result.
+
+        With `is_trial`, only check whether that is possible. With `is_forced`, take over even if
+        the present owner still seems to run.
+        """
 
     def stored(self) -> ObjectStore | None:
         """Return the object store of tiered storage, or None if the cluster has none configured."""

@@ -21,7 +21,8 @@ log = structlog.get_logger()
 BY_DEFAULT: Final = -1
 """As a number of partitions or a replication factor, this selects the controller's default."""
 MAKING_MAX: Final = 10_000
-"""One `TopicCreation` has at most this many topics in progress at a time, over all clients."""
+"""One `TopicCreation` waits for the automatic creation of at most this many topics at a time, over
+all clients."""
 REPEAT_US: Final = 60_000_000
 """A failed creation with the same error is logged again only after this interval."""
 
@@ -43,8 +44,8 @@ def new_topic(
 
 
 class TopicCreation:
-    """This asks the controller to create topics for one purpose, each only once even for concurrent
-    requests."""
+    """This asks the controller to create topics that requests need, such as the unknown topics of a
+    Metadata request. It asks only once for each topic, even if concurrent requests need it."""
 
     def __init__(self, calls: ControllerCalls, problem: str, **details: str) -> None:
         """`problem` and `details` are the message and the fields that are logged when a topic
@@ -106,7 +107,8 @@ class TopicCreation:
         self._calls.controller.call(CREATE_TOPICS, arguments, replied)
 
     def _log(self, topic: str, outcome: ItemOutcome | ControllerReply, now_us: int) -> None:
-        """Log a new reason at once, and repeat it rarely: every request may cause it."""
+        """Log why a topic could not be created. The same error code is logged again only after
+        `REPEAT_US`, because every client request may cause it anew."""
         error, last_us = self._logged
         if error != outcome.error.name or now_us >= last_us + REPEAT_US:
             self._logged = (outcome.error.name, now_us)

@@ -27,18 +27,20 @@ from partitions.errors import ErrorCode, KafkaError
 PATTERN_CHARACTERS_MAX: Final = 8_000
 """A pattern of this length still fits, in UTF-8, into a string of the group's stored records."""
 STEPS_MAX: Final = 50_000
-"""Matching one pattern may take this many steps, plus `STEPS_PER_TOPIC` for each name. A step takes
-a few microseconds."""
+"""Matching one regular expression against a list of names may take this many steps of work, plus
+`STEPS_PER_TOPIC` for each name, before it is rejected. A step takes a few microseconds."""
 STEPS_PER_TOPIC: Final = 10
 ID_CHARACTERS_MAX: Final = 2_000_000
 ALPHABET_MAX: Final = 256
-"""The ids that are matched at once may have `ID_CHARACTERS_MAX` characters in total, and
-`ALPHABET_MAX` different ones."""
+"""A regular expression is matched against a list of ids, such as transactional ids, only if they
+have at most `ID_CHARACTERS_MAX` characters in total, and `ALPHABET_MAX` distinct characters.
+Otherwise the request is refused."""
 _LOOKUPS_PER_STEP: Final = 8
 _EDGE: Final = ""
 """This pseudo-character stands for the start or the end of a name."""
 _MATCHED: Final = -1
-"""This is the position at the end of the whole expression, where a match is complete."""
+"""The matcher numbers the positions within a regular expression. This number stands for the end of
+the whole expression, where a match is complete."""
 
 
 def matching(pattern: str, names: Collection[str]) -> list[str]:
@@ -73,13 +75,13 @@ def _matching(
 
 
 class _State(NamedTuple):
-    """A state of the automaton is the set of all positions in the expression that the characters so
-    far lead to."""
+    """This is a state of the DFA that matches a regular expression. It consists of all positions in
+    the expression that the characters read so far can lead to."""
 
     positions: frozenset[int]
     previous: str
-    """This stands for the last character read. It only shows whether that was a word character,
-    another one, or the name's start."""
+    """This represents the last character read, for assertions such as word boundaries. It only
+    distinguishes a word character, any other character, and the start of the name."""
     following: dict[str, int]
     """This caches the number of the next state for each character seen so far."""
 
@@ -91,8 +93,9 @@ class _Automaton:
         self._steps = steps
         self._alike = _representatives([WORD, *sets], alphabet)
         self._positions: list[tuple[Node, int, int]] = []
-        """Each position is a node, the number of its items or repetitions already matched, and the
-        position that follows the node."""
+        """This lists the positions within the regular expression (the NFA's states), indexed by
+        their numbers. Each is a node of the syntax tree, how many of its items or repetitions are
+        already matched, and the position that follows the node."""
         self._position_numbers: dict[tuple[Node, int, int], int] = {}
         self._moves: dict[tuple[int, str, str], list[int]] = {}
         start = frozenset([self._position(expression, 0, _MATCHED)])
@@ -134,7 +137,9 @@ class _Automaton:
         return number
 
     def _move(self, start: int, previous: str, character: str) -> list[int]:
-        """Return the positions that reading `character` leads to from the position `start`."""
+        """Return the positions within the regular expression (NFA states) that are reached from the
+        position `start` by reading `character`. `previous` is the character before it, for
+        assertions such as word boundaries."""
         reached, seen, waiting = [], set(), [start]
         while waiting:
             position = waiting.pop()
@@ -157,8 +162,12 @@ class _Automaton:
     def _inside(
         self, node: Sequence | Alternatives | Repetition, done: int, after: int
     ) -> list[int]:
-        """Return the positions that can be reached from a composite node without reading a
-        character."""
+        """Return the epsilon transitions of a sequence, alternation or repetition in a regular
+        expression: the positions (NFA states) reached from it without reading a character.
+
+        `done` of the node's items or repetitions are already matched, and `after` is the position
+        that follows the node.
+        """
         if isinstance(node, Alternatives):
             return [self._position(item, 0, after) for item in node.items]
         if isinstance(node, Sequence):
@@ -187,8 +196,9 @@ class _Automaton:
 
 
 def _representatives(sets: list[frozenset[str]], alphabet: frozenset[str]) -> dict[str, str]:
-    """Map each character to the first one that belongs to exactly the same sets, so that the two
-    can share transitions."""
+    """Map each character of `alphabet` to one representative of all the characters that a regular
+    expression cannot tell apart, because they belong to exactly the same of its character `sets`.
+    The DFA then needs transitions only for the representatives."""
     first: dict[tuple[bool, ...], str] = {}
     found = {_EDGE: _EDGE}
     for character in sorted(alphabet):

@@ -90,8 +90,10 @@ def export_keys(
     context: RequestContext,
     request: exporting.ExportScramCredentialsRequest,
 ) -> exporting.ExportScramCredentialsResponse:
-    """Handle ExportScramCredentials, which returns all users' stored keys. Only a super user may,
-    because the keys may fit other systems too."""
+    """Handle ExportScramCredentials, which returns the stored SCRAM keys of all users.
+
+    Only a super user may export them, because they may also be valid on other systems.
+    """
     access = services.access
     access.require(context, Operation.ALTER, CLUSTER)
     if not access.authorizer.is_super_user(context):

@@ -77,10 +77,11 @@ def handle(
 
 
 def check_member(services: ShareServices, context: RequestContext, request: _Request) -> Name:
-    """Validate the group id, the member id and the permission to read, and return both ids.
+    """Validate the group id and member id of a ShareFetch or ShareAcknowledge, require READ on the
+    group, and return both ids.
 
-    A partition may have acknowledgements only once in a request, which could otherwise take
-    minutes.
+    Also refuse a request that lists acknowledgements for the same partition more than once, since
+    processing many such duplicates could take minutes.
     """
     group_id, member_id = request.group_id, request.member_id
     services.access.require(context, Operation.READ, group_resource(group_id or ""))
@@ -141,8 +142,12 @@ def acknowledge(
 
 
 def _acknowledgements(batches: Iterable[_Batch], renews: bool) -> list[Acknowledgement]:
-    """Convert a partition's acknowledgement batches. Raise KafkaError unless they are in order and
-    do not overlap."""
+    """Convert one partition's acknowledgement batches from the wire format into `Acknowledgement`
+    objects.
+
+    Raise INVALID_REQUEST if their offset ranges overlap or are out of order, or if one renews a
+    lock although `renews` is false.
+    """
     found, after = [], 0
     for batch in batches:
         if not after <= batch.first_offset <= batch.last_offset or not batch.acknowledge_types:

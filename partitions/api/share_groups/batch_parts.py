@@ -21,16 +21,23 @@ class BatchParts:
     """This buffers the batches of which a broker has received only the first parts."""
 
     def __init__(self, reactor: Reactor, bytes_max: int, timeout_us: int) -> None:
-        """A batch is dropped if its next part does not arrive within `timeout_us`. All batches
-        together may have `bytes_max` bytes."""
+        """Create a buffer that reassembles large batches, which other brokers send in parts.
+
+        An incomplete batch is dropped if its next part does not arrive within `timeout_us`. All
+        incomplete batches together may have `bytes_max` bytes.
+        """
         self._reactor = reactor
         self._bytes_max = bytes_max
         self._timeout_us = timeout_us
         self._begun: dict[Hashable, _Begun] = {}
 
     def add(self, name: Hashable, size: int, position: int, part: bytes) -> bytes | None:
-        """Add the part at `position` of a batch of `size` bytes. Return the whole batch if that
-        completes it, and otherwise None. After a KafkaError, the sender must start over."""
+        """Store `part`, the bytes at `position` of a batch of `size` bytes that is sent in parts
+        and identified by `name`. Return the whole batch if it is now complete, and otherwise None.
+
+        Raise KafkaError if a part is missing or the buffer is full; the sender must then start
+        over.
+        """
         before = self._forget(name)
         data = before.data if before is not None and position else bytearray()
         if len(data) != position or position + len(part) > size:

@@ -1,7 +1,10 @@
-"""Decides whether a topic may receive a share group's dead letters, and writes them to its leader.
+"""Writes a share group's dead letters (records that its members failed to process) to a dead-letter
+topic, and decides whether a topic may receive them.
 
-    write_dead_letters      [topic id, partition, batch]                        ->  [error, message]
-    write_dead_letter_part  [topic id, partition, checksum, size, place, part]  ->  [error, message]
+These calls go to the broker that leads the dead-letter topic's partition:
+
+    write_dead_letters      [topic id, partition, batch]                        -> [error, message]
+    write_dead_letter_part  [topic id, partition, checksum, size, place, part]  -> [error, message]
 
 The leader handles the batch like a producer's, but does not apply `max.message.bytes`. A batch that
 is too large for one call is sent in parts, one after the other.
@@ -106,11 +109,12 @@ class DeadLetterAccess:
         )
 
     def _demands(self, topic: str) -> Demands:
-        """Return what the topic requires of dead letters. A delay topic adds the requirements of
-        its targets.
+        """Return the limits that a dead-letter topic sets on the records written to it: the size of
+        a batch, whether keys are required, and which delays are refused.
 
-        A delay topic keeps a dead letter that is too large for its targets, but cannot hold one
-        that it could never deliver.
+        If it is a delay topic, the limits of the target topics to which it delivers count too. A
+        delay topic still stores a dead letter that is too large for its targets, but refuses one
+        whose requested delay it could never honour.
         """
         image, chain = self._services.image(), [self._configs.of_topic(topic)]
         while (target := target_of(image, image.topic_config(topic))) is not None:

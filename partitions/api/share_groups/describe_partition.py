@@ -1,8 +1,9 @@
-"""Handles DescribeSharePartition, our own request behind `quorate queue list`.
+"""Handles DescribeSharePartition, quorate's own request that reports a share group's backlog in one
+partition, for `quorate queue list`.
 
-Only the partition's leader knows both where the log begins and which records are in flight. It
-reads the share group's stored state without taking it over, so that a mere query does not fix a
-group's start offset.
+The partition's leader serves it, since only the leader knows both where the log begins and which
+records are in flight. It only reads the group's stored state, and does not load it for delivery,
+because that would set the start offset of a group that has none yet.
 """
 
 from __future__ import annotations

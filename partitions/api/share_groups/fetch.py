@@ -129,8 +129,8 @@ def _acknowledged(request: _Request) -> list[tuple[bytes, share_fetch.FetchParti
 def _later(
     services: ShareServices, context: RequestContext, request: _Request, error: KafkaError
 ) -> Answer[_Response]:
-    """Return the error only after the request's `max_wait`, because the client will retry at
-    once."""
+    """Respond to a ShareFetch with `error`, but only after the request's `max_wait`. The client
+    retries without a backoff, so an immediate error would cause a busy loop."""
     gather: Gather[_Response] = Gather()
     gather.expect()
     until_us = context.received_us + 1000 * _wait_ms(request)
@@ -155,14 +155,15 @@ class _Acknowledging(CancellablePending[_Response]):
         self._pending: CancellablePending[_Response] | None = None
 
     def expect(self, topic_partition: TopicIdPartition) -> None:
-        """Wait for one more partition's acknowledgements, which count as timed out until their
-        result arrives."""
+        """Make the ShareFetch wait until the acknowledgements that it carries for this partition
+        are stored. Their result is REQUEST_TIMED_OUT until `acknowledged` reports the real one."""
         text = "it is unknown whether the acknowledgements were stored"
         self._results[topic_partition] = KafkaError(ErrorCode.REQUEST_TIMED_OUT, text)
         self._missing += 1
 
     def acknowledged(self, topic_partition: TopicIdPartition, error: KafkaError | None) -> None:
-        """Record the result of a partition's acknowledgements, and fetch if it was the last one."""
+        """Record whether storing the ShareFetch's acknowledgements for one partition succeeded.
+        Once all partitions have a result, go on to fetch new records."""
         self._results[topic_partition] = error
         self._missing -= 1
         if not self._missing and self._timeout is not None:
@@ -170,8 +171,8 @@ class _Acknowledging(CancellablePending[_Response]):
             self._go_on()
 
     def begin(self, context: RequestContext, timeouts: Timeouts, until_us: int) -> None:
-        """Start to wait, after `expect` was called for every partition. If all results have
-        arrived, fetch at once."""
+        """Wait until the ShareFetch's acknowledgements are stored, at most until `until_us`, and
+        then fetch new records. Call this after `expect` was called for every partition."""
         if self._missing:
             self._timeout = timeouts.add(until_us, guarded(context, self._go_on))
         else:
@@ -226,8 +227,8 @@ def _acknowledge(
     name: Name,
     fetch: Callable[[], _Fetched],
 ) -> Answer[_Response]:
-    """Store the request's acknowledgements, then call `fetch`, and add the acknowledgements'
-    results to its response."""
+    """Store the acknowledgements that a ShareFetch carries, and then call `fetch` to acquire new
+    records. Return the response of `fetch`, with each partition's acknowledgement result added."""
     parts = _acknowledged(request)
     if not parts:
         return fetch()
@@ -289,12 +290,13 @@ class SharePlan:
         self.targets = [
             _Target(topic_partition) for topic_partition in partitions[first:] + partitions[:first]
         ]
-        """The order of the partitions rotates with the session epoch, so that each gets its turn to
-        be read first."""
+        """These are the partitions of the share session, in the order of reading. The order rotates
+        with the session epoch, so that each partition is sometimes read first."""
         self.refresh()
 
     def refresh(self) -> None:
-        """Find the leaders again, and check the client's permissions."""
+        """Look up the leader replica of each partition of the ShareFetch again, and check the
+        client's permissions, since both may have changed during a long poll."""
         for target in self.targets:
             if target.error is not None:
                 continue
@@ -315,15 +317,17 @@ class SharePlan:
         return found
 
     def doubtful(self, now_us: int) -> list[Replica]:
-        """Return no replicas, because a ShareFetch needs no confirmed leadership.
+        """Return the replicas whose leadership a majority must confirm before the response: always
+        none, since a ShareFetch does not need that.
 
-        A deposed leader only delivers records that other members get too. Its acknowledgements must
-        fail, and they do.
+        At worst, a deposed leader delivers records that other members get too. It cannot commit
+        their acknowledgements, so those fail as they should.
         """
         return []
 
     def refuse(self, groups: set[int]) -> None:
-        """Do nothing, because `doubtful` never names a replica."""
+        """Do nothing. A long poll calls this for the partitions whose leadership could not be
+        confirmed, but a ShareFetch never asks for a confirmation."""
 
     def read(self) -> tuple[_Parts, int, bool]:
         """Acquire records. Return the partitions with records or an error, the bytes of the
@@ -345,8 +349,12 @@ class SharePlan:
         return answers, total, failed
 
     def _admitted(self) -> tuple[list[_Target], IfIsolated | None]:
-        """Return the partitions in the order of reading, and how to treat records that must be
-        delivered in isolation. None means that the member gets no records now."""
+        """Return the ShareFetch's partitions in the order in which to read them, and what to do on
+        reaching a record that must be delivered in isolation, that is, without other records.
+
+        The second value is None if the member must get no records now. If the member may take an
+        isolated record, the partitions whose next record is one come first.
+        """
         windows = {each: window for each in self.targets if (window := each.window) is not None}
         how = isolation.admitted(self._member_id, list(windows.values()))
         if how is not IfIsolated.TAKE:

@@ -79,7 +79,8 @@ def describe(
     def finish(
         wanted: _Wanted, group: _Group, error: ErrorCode, states: States, ends: Ends
     ) -> None:
-        """Fill in one group's result, then start the query for the next waiting group."""
+        """Fill in one share group's part of the DescribeShareGroupOffsets response. Only a few
+        groups are queried at a time, so then start the query for the request's next group."""
         group.error_code = error.value
         if error is ErrorCode.NONE:
             describe_topics = _all_topics if wanted.topics is None else _named_topics
@@ -108,8 +109,8 @@ def describe(
 
 
 def _by_leader(services: ShareServices, states: States) -> dict[int, list[int]]:
-    """Return the partitions' Raft groups by the broker that leads them, leaving out leaders that
-    are not connected."""
+    """Map each leader's broker id to the Raft group ids of the partitions in `states` that it
+    leads. Leaders that are not connected to this broker are left out."""
     image, by_node = services.image(), dict[int, list[int]]()
     for key in states:
         topic = image.topics.get(key.topic_id)
@@ -217,8 +218,12 @@ class _Change(Generic[R]):
         self._gather.expect()
 
     def prepare(self, begin: Done, error: ErrorCode = ErrorCode.NONE) -> None:
-        """Call `begin` once the state topic exists and the metadata is current, or with an error
-        code if nothing can be changed."""
+        """Prepare to change a share group's offsets: create `__share_group_state` if necessary, and
+        bring this broker's metadata up to date.
+
+        Then call `begin` with NONE, or with an error code if that failed. If `error` is set,
+        `begin` gets it at once.
+        """
         services = self._services
 
         def caught_up(sure: bool) -> None:
@@ -233,17 +238,18 @@ class _Change(Generic[R]):
             services.share_state_topic.ensure(lambda: services.catch_up(go_on))
 
     def answer(self, body: R) -> Answer[R]:
-        """Return `body` as the response, once all its parts have their results or at the
+        """Return the possibly pending response to a request that alters or deletes share group
+        offsets. `body` is sent once all its topics or partitions have their results, or at the
         timeout."""
         due_us = self._context.received_us + TIMEOUT_US
         return self._gather.start(body, self._services.timeouts, due_us)
 
     def expect(self, answer: _Result, place: str) -> Done:
-        """Return the callback for the result of one topic or partition, which `place` names for the
-        audit log.
+        """Make the response wait for the change of one topic or partition, and return the callback
+        that takes that change's error code.
 
-        The callback sets the error code of `answer`, and writes to the audit log even if the
-        request has timed out.
+        The callback writes the code into `answer`, and records the change in the audit log, even if
+        the request has timed out. `place` names the topic or partition for the audit log.
         """
         subject = f"offset:{self._group_id} {place}"
 
@@ -256,8 +262,12 @@ class _Change(Generic[R]):
         return told
 
     def write(self, change: Callable[[Done], None], done: Done) -> None:
-        """Run `change` if the group is still empty. Retry while the share coordinator is not ready,
-        as happens when its topic is new."""
+        """Run `change`, which writes a share group's offsets, if the group still has no members,
+        and call `done` with the error code.
+
+        Retry while the share coordinator is not ready, as happens when `__share_group_state` was
+        just created.
+        """
         reactor = self._services.reactor
 
         def written(error: ErrorCode) -> None:
@@ -339,8 +349,11 @@ def _check_empty(coordinator: GroupCoordinator, group_id: str) -> None:
 def _readable(
     services: ShareServices, context: RequestContext, name: str
 ) -> tuple[Topic | None, ErrorCode]:
-    """Return the topic if it exists and the client may read it. The error code applies only if the
-    topic is None."""
+    """Look up a topic that the client must be allowed to read.
+
+    Return the topic, or None if it is missing or forbidden, together with the error code to report
+    in the case of None.
+    """
     if error := topic_fault(services, context, name):
         return None, error
     return services.image().topic(name), ErrorCode.UNKNOWN_TOPIC_OR_PARTITION

@@ -38,12 +38,13 @@ class StreamsTopics:
         seen: MetadataImage,
         topics: Sequence[InternalTopic],
     ) -> str:
-        """Start to create the topics with the client's permissions. Return text for the heartbeat's
-        status: empty, or why some are not created.
+        """Start to create a Kafka Streams application's internal topics, with the client's
+        permissions. Return a text to append to the heartbeat's status message: empty, or why some
+        are not created.
 
-        The topics' sizes follow from those of the source topics in the image `seen`, and are
-        permanent. So if the topics have changed in the current metadata, nothing is created, and
-        the next heartbeat tries again.
+        Their partition counts were derived from the source topics in the metadata snapshot `seen`,
+        and are permanent. So if the cluster's topics have changed since that snapshot, nothing is
+        created, and the next heartbeat tries again.
         """
         services = self._services
         if not services.access.is_allowed(context, Operation.CREATE, CLUSTER):

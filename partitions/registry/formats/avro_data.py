@@ -104,8 +104,12 @@ class AvroDataDecoder:
         return None if kind == "null" else self._take(1) != b"\0"
 
     def _count(self, name: str) -> str:
-        """Charge one value, or a long `name` in the output, to the payload's limit; return
-        `name`."""
+        """Count one decoded value against the limit on how many values an Avro payload may expand
+        to, and raise InvalidData beyond it.
+
+        If `name` is not empty, count that name instead, as one value for each 64 characters that it
+        adds to the output. Return `name`.
+        """
         self._values_left -= len(name) // 64 if name else 1
         if self._values_left < 0:
             raise InvalidData("The data expands to more values than the limit for its size.")
@@ -186,9 +190,12 @@ def _time_text(number: int, name: str, digits: int) -> str | int:
 
 
 class Converter:
-    """Validates a JSON value against an Avro type, and converts it for fastavro's writer.
+    """Validates a JSON value against an Avro type, and converts it to the Python value that
+    fastavro's writer takes.
 
-    The writer must use the schema in the style `bare`. Each union value names its branch.
+    That writer must be given the schema without logical types and other annotations (the style
+    `bare` of `avro_types.write`). The value of a union is converted together with the name of its
+    branch.
     """
 
     def __init__(self, budget: Budget, is_default: bool = False) -> None:

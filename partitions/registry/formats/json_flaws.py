@@ -69,7 +69,8 @@ def fix_ids(document: Any, *, is_modern: bool) -> None:
 
 
 def without_harmless(document: Any) -> Any:
-    """Return a copy of a JSON Schema without annotations, unused definitions and idle keywords.
+    """Return a copy of a JSON Schema without the parts that do not affect validation: annotations,
+    unused definitions, and keywords that have no effect where they stand.
 
     Only this copy is validated against the meta-schema, so flaws in the removed parts are
     tolerated.

@@ -126,8 +126,8 @@ class JsonRules:
         return list(parts.values())
 
     def _matched(self, fitting: list[list[int]]) -> int:
-        """Return how many of the writer's subschemas can each be paired with a different reader's
-        one.
+        """Return the size of the largest one-to-one pairing of the writer's subschemas with
+        reader's subschemas that accept them.
 
         `fitting[i]` lists the reader's subschemas that accept the writer's subschema `i`. This is a
         maximum bipartite matching, found with augmenting paths.

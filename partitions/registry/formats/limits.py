@@ -25,7 +25,8 @@ _children: Final = _Children()
 
 
 def count_child(seconds: float) -> None:
-    """Charge the CPU time of a child process, such as protoc, to this thread's budgets."""
+    """Count the CPU time of a child process, such as protoc, as used by the current thread, so that
+    it counts towards the time limit (`Budget`) of the schema being processed."""
     _children.seconds += seconds
 
 
@@ -34,9 +35,10 @@ def _used_seconds() -> float:
 
 
 class Budget:
-    """A limit on the CPU time of one piece of work; `step` and `look` raise OverLimit beyond it.
+    """Limits the CPU time of one operation on schemas, such as parsing or a compatibility check.
 
-    It counts CPU time rather than wall time, so a busy machine does not make it run out sooner.
+    The operation calls `step` or `look` regularly, which raise OverLimit once the time is used up.
+    CPU time is counted rather than wall time, so a busy machine does not make it run out sooner.
     """
 
     def __init__(self, work: str) -> None:

@@ -35,8 +35,9 @@ _FAMILIES: Final = {
 
 @dataclass(eq=False)
 class ProtobufMessage:
-    """A Protobuf message for the compatibility check. A file is an unnamed message around the
-    rest."""
+    """This is a Protobuf message type as the compatibility check sees it. A whole .proto file is
+    also represented by one: an unnamed message in which the file's top-level messages are
+    nested."""
 
     name: str  # It is without the package.
     proto: DescriptorProto

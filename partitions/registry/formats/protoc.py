@@ -178,10 +178,11 @@ def _tools_folder() -> Path:
 
 
 def for_libraries(file: FileDescriptorProto) -> FileDescriptorProto:
-    """Return a descriptor without the two things that Protobuf's libraries reject in proto3.
+    """Return a version of a proto3 file's descriptor that Protobuf's runtime libraries accept;
+    `file` is not modified.
 
-    Field defaults are dropped, which changes no value, and clashing JSON names of fields are
-    replaced. `file` is not modified.
+    The libraries reject default values of fields, and fields whose JSON names clash. So the
+    defaults are dropped, which changes no value, and the clashing JSON names are replaced.
     """
     if file.syntax != "proto3":
         return file

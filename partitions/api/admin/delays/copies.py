@@ -26,8 +26,12 @@ CANCELLED_PER_PAGE: Final = 10_000
 def describe_state(
     services: AdminServices, context: RequestContext, request: describing.DescribeRoomStateRequest
 ) -> Answer[describing.DescribeRoomStateResponse]:
-    """Return the committed progress of delivery, and a page of the cancelled records that delivery
-    has not passed yet."""
+    """Handle DescribeRoomState, with which a backup or a mirror exports the delivery state of a
+    delay topic's partition.
+
+    The response shows how far delivery to the target topic has come, as far as that is committed.
+    It also lists one page of the cancelled records that delivery has not reached yet.
+    """
     services.access.require(context, Operation.READ, topic_resource(request.topic))
     asked = DelayRequest(services, context, request.topic, request.partition)
     body, waiting = describing.DescribeRoomStateResponse(), asked.delay_partition.waiting
@@ -52,8 +56,12 @@ def describe_state(
 def import_state(
     services: AdminServices, context: RequestContext, request: importing.ImportRoomStateRequest
 ) -> Answer[importing.ImportRoomStateResponse]:
-    """Merge one page of another delay topic's state into this partition, and respond after the
-    commit."""
+    """Handle ImportRoomState, with which a restored or mirrored delay topic learns which of its
+    records the original topic had already delivered, cancelled or set aside as refused.
+
+    Each request carries one page of that state for one partition. The response is sent once the
+    page is merged and committed.
+    """
     services.access.require(context, Operation.ALTER, CLUSTER)
     services.access.require(context, Operation.WRITE, topic_resource(request.topic))
     _check_page(request)

@@ -57,8 +57,8 @@ def _shown(row: DeliveryRefusal, stored: WaitingRecord | None) -> listing.KeptRe
 def retry_refused(
     services: AdminServices, context: RequestContext, request: retrying.RetryRefusedRequest
 ) -> Answer[retrying.RetryRefusedResponse]:
-    """Deliver refused records again, and respond when each has arrived or has been refused
-    again."""
+    """Handle RetryRefused, which makes a delay topic try again to deliver records that its target
+    topic has refused. Respond when each record has been delivered or refused again."""
     services.access.require(context, Operation.WRITE, topic_resource(request.topic))
     check_count("offsets", request.offsets)
     asked = DelayRequest(services, context, request.topic, request.partition)
@@ -88,7 +88,8 @@ def retry_refused(
 def drop_refused(
     services: AdminServices, context: RequestContext, request: dropping.DropRefusedRequest
 ) -> Answer[dropping.DropRefusedResponse]:
-    """Discard refused records, and respond once it is committed that they will never be
+    """Handle DropRefused, which discards records that a delay topic has kept because its target
+    topic refused them. Respond once the removal is committed; the records are then never
     delivered."""
     services.access.require(context, Operation.DELETE, topic_resource(request.topic))
     check_count("offsets", request.offsets)

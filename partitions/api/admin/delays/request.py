@@ -21,7 +21,8 @@ RECORDS_MAX: Final = 1000
 """One request lists or changes at most this many records."""
 TIMEOUT_US: Final = 20_000_000
 DELIVERY_WAIT_US: Final = 5_000_000
-"""A request waits this long for the outcome of a record that is in flight to the target topic."""
+"""An admin request about a delay topic, such as a cancellation, waits this long to learn whether a
+record that is already being sent to the target topic has arrived there."""
 _LOOK_AGAIN_US: Final = 10_000
 
 
@@ -42,10 +43,11 @@ def check_count(field: str, items: Sized, limit: int = RECORDS_MAX) -> None:
 
 
 class DelayRequest:
-    """This serves one request about a delay topic's partition, and fails if the leadership changes.
+    """This serves one admin request about a partition of a delay topic (a topic that holds records
+    until they are due, and then delivers them to a target topic).
 
     The constructor raises KafkaError unless this broker leads the partition, and the topic is a
-    delay topic.
+    delay topic. The request also fails if the leadership changes while it runs.
     """
 
     def __init__(
@@ -65,16 +67,20 @@ class DelayRequest:
         self._answer = Gather[Any]()
 
     def require_new_formats(self, what: str) -> None:
-        """Raise UNSUPPORTED_VERSION below feature level 9. `what` names the feature for the
-        message, in the plural."""
+        """Raise UNSUPPORTED_VERSION if the cluster's feature level (`quorate.version`) is below 9,
+        which introduced the current formats of a delay topic's state.
+
+        `what` names the requested feature for the error message, such as "copies of delay topics".
+        """
         try:
             require_level(self._services.image(), DELAY_TOPIC_STATE, what)
         except MetadataError as error:
             raise KafkaError(ErrorCode.UNSUPPORTED_VERSION, error.message) from None
 
     def answer(self, body: R, work: Coroutine[object, None, None]) -> Answer[R]:
-        """Run `work`, which fills `body`, and respond when it returns, raises an error or times
-        out."""
+        """Start the coroutine `work`, which fills in the response `body`, and return the possibly
+        pending response. It is sent when `work` returns or raises an error, or when the request
+        times out."""
 
         def ended(error: Exception | None) -> None:
             if isinstance(error, CorruptLog):
@@ -114,8 +120,8 @@ class DelayRequest:
         return await tasks.unblocked(attempt)
 
     async def pause(self, duration_us: int = 0) -> None:
-        """Yield to the event loop. Raise KafkaError if the request has timed out or the leadership
-        has changed."""
+        """Sleep for `duration_us`, so that the event loop can run other work. Then raise KafkaError
+        if the request has timed out, or the partition's leadership has changed."""
         await tasks.sleep(self._services.reactor, duration_us)
         self._check()
 

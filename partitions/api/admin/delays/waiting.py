@@ -62,8 +62,11 @@ def describe(
 
 
 async def _next_page(asked: DelayRequest, after: Key | None, count: int) -> WaitingPage:
-    """Return up to `count` waiting records after the key `after`, skipping pages whose records are
-    all cancelled."""
+    """Return a page of up to `count` records of a delay topic that are not delivered yet.
+
+    The page begins after the position `after` (a due time and an offset). If all records of a page
+    are cancelled, the next page is read instead.
+    """
     listed = asked.delay_partition.waiting.listed
     page = _loaded(await asked.read(partial(listed, after, count, PAGE_BYTES)))
     while not page.records and page.last is not None:
@@ -106,10 +109,11 @@ def _shown(waiting: WaitingRecord) -> describe_delays.WaitingRecord:
 def cancel(
     services: AdminServices, context: RequestContext, request: cancel_delayed.CancelDelayedRequest
 ) -> Answer[cancel_delayed.CancelDelayedResponse]:
-    """Cancel waiting records, and respond once the cancellation is committed.
+    """Handle CancelDelayed, which keeps records that wait in a delay topic from being delivered to
+    its target topic. Respond once the cancellation is committed.
 
-    If a record is already being delivered, the handler first waits until that delivery has arrived
-    or is withdrawn.
+    If a record is already being sent, the handler first waits until it has arrived in the target
+    topic, or the attempt has been given up.
     """
     services.access.require(context, Operation.DELETE, topic_resource(request.topic))
     check_count("offsets", request.offsets)
