@@ -74,14 +74,18 @@ def chunk_of(
 def fetched_chunk(
     part: wire.fetch.PartitionData, start: int, end: int, epoch: int = -1
 ) -> CopyChunk:
-    """Return the chunk in the response to a fetch with `read_committed`. Raises KafkaError."""
+    """Extract the committed batches from offset `start` up to `end` from one partition's part of a
+    `read_committed` fetch response. Raises KafkaError."""
     aborted = [(each.first_offset, each.producer_id) for each in part.aborted_transactions or ()]
     return chunk_of(whole(part.records or b""), start, end, aborted, epoch)
 
 
 def last_batch_of(batch: Buffer, end: int) -> tuple[int, int] | None:
-    """Return a batch's base offset and fingerprint, for `CopyPosition.last_batch`, or None unless
-    it has records and ends exactly at `end`."""
+    """Return a batch's base offset and a checksum of its content, by which a copier later
+    recognizes that the source still has this batch.
+
+    Returns None unless the batch has records and ends exactly at the offset `end`.
+    """
     header = parse_header(batch)
     is_proof = header.records_count and header.next_offset == end
     return (header.base_offset, fingerprint(batch)) if is_proof else None

@@ -107,10 +107,12 @@ def compare(
     made: Mapping[CopySubject, Made] | None = None,
     in_use: InUse | None = None,
 ) -> CopyComparison:
-    """Compare two cluster descriptions, and give a verdict on every item of `source`.
+    """Compare the descriptions of a source cluster and its copy, and give a verdict on each topic,
+    partition, group, setting, ACL, quota and user of the source.
 
-    For a mirror, `made` has the values that its journal claims, and an entry that it leaves alone
-    because it is `in_use` is only a notice.
+    The last two arguments are for mirrors. `made` has the values that the mirror has recorded as
+    written by itself. `in_use` identifies entries that it must not change because topics open to
+    producers depend on them. A difference in those is only a notice.
     """
     found = [ComparisonFinding(CopySubject.TOPIC, CopyVerdict.LEFT_OUT) for _ in source.left_out]
     found += [
@@ -245,7 +247,8 @@ def _entries(
     made: Made,
     kept: Mapping[str, str],
 ) -> Iterator[ComparisonFinding]:
-    """Yield a verdict on each wanted entry of one subject.
+    """Compare the source's entries of one kind (`wanted`), such as its ACLs or quotas, with the
+    target's (`present`), and yield a verdict on each source entry.
 
     A setting that was never copied is only a notice, because a target skips settings that are
     unknown or have side effects.

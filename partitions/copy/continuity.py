@@ -64,7 +64,8 @@ async def diverged(
     is_compacted: bool,
     source_end: Callable[[], Awaitable[int]],
 ) -> CopyFaultCause | None:
-    """Return why the source no longer continues the copy, or None if it does.
+    """Compare the last records of a partition's copy with the source, to detect that the source has
+    lost or replaced records that were copied. Returns the cause, or None if they agree.
 
     `common` is the offset range that both should have, and the copy ends with it. `source_end`
     fetches the source's last stable offset. Raises KafkaError for malformed records.
@@ -91,8 +92,8 @@ class _Comparison:
         self._start, self._end = common.start, common.end
         self._source_keys: set[int] = set()
         self._removed: dict[int, bool] = {}
-        """Maps each key whose last record only one side has to whether that record is a
-        tombstone."""
+        """Holds the record keys (as hashes) whose last record is in the source or in the copy, but
+        not in both. The value says whether that record is a tombstone."""
 
     async def go_back(self) -> None:
         """Compare growing windows of offsets, from the end backwards, until source and copy have a
@@ -138,11 +139,12 @@ class _Comparison:
         return CopyChunk(start, found.end, b"")
 
     def _compare(self, copied: _Window, present: _Window) -> bool:
-        """Compare one window from its end backwards, and return whether it proves that copy and
-        source agree before it.
+        """Compare the copy's records (`copied`) with the source's (`present`) in one range of
+        offsets, from its end backwards. Returns whether that proves that both logs agree at all
+        earlier offsets.
 
-        A record that only one side has is a contradiction, unless it has a key and the other side
-        is compacted.
+        A record that only one log has shows that they have diverged, unless it has a key and the
+        other log is compacted.
         """
         agree = False
         for offset in sorted(copied.records.keys() | present.records.keys(), reverse=True):

@@ -34,8 +34,8 @@ from raftlog.thresholds import threshold
 T = TypeVar("T")
 
 READ_BYTES = threshold(8 * 1024 * 1024, tiny=(2000,))
-"""The partitions are copied in two halves. Each half reads up to this many bytes at once, while it
-writes its previous read."""
+"""The copier reads at most this many bytes from the source at once. It runs two pipelines, each for
+half of the partitions, and each reads while it writes the previous read's batches."""
 READ_PARTITIONS = threshold(256, tiny=(1, 3))
 STALL_S: Final = 30.0
 """If no partition yields any data for this long, the stalled ones are left to the next cycle."""
@@ -83,8 +83,8 @@ class CopyProgress:
     stopped_topics: int = 0
     refused_changes: int = 0
     current_ms: int | None = None
-    """The target has everything that the source had at this wall-clock time. It is None until a
-    cycle is complete."""
+    """The latest wall-clock time for which the target has everything that the source had then. It
+    is None until the first round of copying is complete."""
     left: dict[tuple[str, int], int] = field(default_factory=dict)
     """Maps (topic name, partition) to the number of offsets that the current cycle has not copied
     yet."""
@@ -105,18 +105,19 @@ class PartitionCopyTask:
     reading: CopyPosition
     """The position of the next read, which is up to one chunk ahead of what the target has."""
     is_new: bool
-    """Nothing of the partition has been read yet, so it is no fault if retention moves its start
-    meanwhile."""
+    """True while nothing of the partition has been read. If retention advances the source's log
+    start offset during that time, the copy simply begins later, and no error is reported."""
     anew: int = 0
-    """The number of times that this cycle has restarted the partition's copy from its beginning."""
+    """How many times the partition's copy has been restarted from the source's log start offset in
+    the current round of copying, for example after a truncation."""
     may_have_deleted_keys: bool = False
 
 
 def may_lack_tombstones(
     topic: SourceTopic, position: CopyPosition, chunk: CopyChunk, now_ms: int
 ) -> bool:
-    """Return whether compaction may have removed a tombstone from the chunk that follows
-    `position`.
+    """Return whether the source may have compacted a tombstone away before the copier read `chunk`,
+    the batches that follow `position`.
 
     That is possible once the copy is `delete.retention.ms` behind. A tombstone that the copier
     never sees leaves a deleted key in the copy.
@@ -151,8 +152,9 @@ class Copier:
         self._faults: list[CopyFault] = []
         self._purges: dict[SourcePartition, CopyFault] = {}
         self._later_spans: dict[SourcePartition, OffsetSpan] = {}
-        """The new offset ranges of partitions whose start has moved harmlessly since the source was
-        described."""
+        """Updated offset ranges for partitions whose log start offset has advanced during the
+        current round of copying. Only harmless cases are here: nothing was copied yet, or all
+        consumer groups had read the deleted records."""
         self._held_back: ClusterDescription | None = None
         """The oldest cluster description whose records are not all copied yet, because transactions
         were open when it was taken."""
@@ -189,10 +191,12 @@ class Copier:
         return done
 
     def _advance_time(self, latest: ClusterDescription) -> None:
-        """Advance `progress.current_ms`, from which the lag is computed.
+        """Advance `progress.current_ms`, the time up to which the target is complete, from which
+        the lag is computed.
 
-        A cluster description only counts as copied once the records that open transactions held
-        back at its time are copied too.
+        `latest` is the description of the source that was just copied. If transactions were open
+        when a description was taken, its time only counts once the records up to its high
+        watermarks are copied too.
         """
         for description in filter(None, (self._held_back, latest)):
             if any(
@@ -257,8 +261,9 @@ class Copier:
         return CopyCycle(description, self._faults, copied, has_schemas, purges)
 
     def _goes_on_after(self, fault: CopyFault) -> bool:
-        """Return whether copying continues despite this fault. A backup tolerates missed
-        tombstones, whereas a mirror stops the topic."""
+        """Return whether a topic is still copied after this fault. That is so if the partition is
+        copied again from its start, or if a backup has only missed tombstones. A mirror stops a
+        topic that has missed tombstones."""
         is_slow_copy = fault.kind is CopyFaultKind.TOMBSTONES and self._target.keeps_generations
         return fault.is_copied_anew or is_slow_copy
 
@@ -270,10 +275,11 @@ class Copier:
         return replace(description, topics=topics)
 
     def _with_safe_delay_topics(self, description: ClusterDescription) -> ClusterDescription:
-        """Return the description without the states of delay topics that had a fault, or whose
-        target topic had one.
+        """Return the source's description, without the delivery state of each delay topic that
+        could not be copied completely, or whose target topic could not.
 
-        A record may only count as delivered if the copy of the target topic contains it.
+        A delay topic delivers its records to a target topic when they are due. The copy may only
+        mark a record as delivered if the copy of the target topic contains it.
         """
         lacking = {fault.topic for fault in self._faults if not fault.is_copied_anew}
         topics = [
@@ -337,10 +343,11 @@ class Copier:
     async def _leave_out_idle(
         self, tasks: dict[SourcePartition, PartitionCopyTask], description: ClusterDescription
     ) -> None:
-        """Remove the tasks of partitions that have no new records, after verifying their copies.
+        """Remove from `tasks` the partitions that have no new records to copy, after checking that
+        the source still has the records that were copied.
 
-        The check is needed because a log that ends where its copy ends may have been truncated, and
-        have grown again.
+        Equal end offsets do not prove that: the source's log may have been truncated, and have
+        grown again.
         """
         known = {partition: task for partition, task in tasks.items() if not task.is_new}
         await self._check(known, tasks)
@@ -363,8 +370,9 @@ class Copier:
         some: Mapping[SourcePartition, PartitionCopyTask],
         tasks: dict[SourcePartition, PartitionCopyTask],
     ) -> None:
-        """Verify that the source still continues the copies of `some` partitions. None of them may
-        have an unwritten chunk."""
+        """Check that the source has not lost or replaced records that were already copied, for the
+        partitions in `some`. Everything that was read from these partitions must have been written
+        to the target."""
         positions = {partition: task.reading for partition, task in some.items()}
         for partition, found in (
             await self._source.check(positions, self._target.read_back)
@@ -385,10 +393,11 @@ class Copier:
     async def _copy(
         self, tasks: dict[SourcePartition, PartitionCopyTask], description: ClusterDescription
     ) -> None:
-        """Copy the records of all tasks, in two independent halves.
+        """Copy the outstanding records of all partitions in `tasks`, in two concurrent pipelines
+        that each take half of the partitions.
 
-        So the target has work from one half while the other waits for its last sync, or checks what
-        it has read.
+        So one pipeline keeps the target busy while the other waits for its write to be synced, or
+        checks what it has read.
         """
         listed = list(tasks.items())
         one, other = dict(listed[::2]), dict(listed[1::2])
@@ -397,8 +406,8 @@ class Copier:
     async def _copy_half(
         self, tasks: dict[SourcePartition, PartitionCopyTask], description: ClusterDescription
     ) -> None:
-        """Copy the tasks' records in a pipeline: the chunks of one read are written while the next
-        read is under way."""
+        """Copy the outstanding records of the partitions in `tasks`. The batches of each read are
+        written to the target while the next read from the source is under way."""
         chunks: dict[SourcePartition, CopyChunk] = {}
         moved_s = self._network.now_s()
         while tasks:
@@ -490,8 +499,8 @@ class Copier:
         *,
         of_copy: bool = False,
     ) -> CopyChunk | None:
-        """Handle the result of a read: return the chunk if it continues the copy, and otherwise
-        None.
+        """Handle the result of reading one partition from the source. Returns the batches to write,
+        or None if there was a problem, which is handled as follows:
 
             the read found                           backup              mirror or restore
             a purge (all groups had read it)         skip ahead          skip ahead
@@ -501,9 +510,9 @@ class Copier:
             damage                                   retry next cycle    stop the topic
             no answer                                retry next cycle    retry next cycle
 
-        A new generation copies the partition again from its start, at most ANEW_MAX times per
-        cycle. `of_copy` means that damage may be in the backup itself, so that a new generation
-        cures it too.
+        A *new generation* means that the partition is copied again from its start, at most ANEW_MAX
+        times per cycle (round of copying). `of_copy` means that damage may be in the backup itself,
+        so that a new generation cures it too.
         """
         task = tasks[topic_partition]
         if isinstance(read, CopyChunk):
@@ -547,10 +556,11 @@ class Copier:
     def _may_lack_tombstones(
         self, task: PartitionCopyTask, chunk: CopyChunk
     ) -> CopyFaultCause | None:
-        """Return a fault if a backup may have missed tombstones in this chunk, so that it copies
-        the partition again.
+        """Return a fault if the source may have compacted tombstones out of these batches before a
+        backup read them. The backup then copies the partition again from its start.
 
-        A mirror gets None, because it continues and compares the keys later.
+        For a mirror the result is always None, because it continues, and later compares its keys
+        with the source's.
         """
         if task.may_have_deleted_keys or not self._target.keeps_generations:
             return None
@@ -565,8 +575,12 @@ class Copier:
     def _keep_slow_copy(
         self, topic_partition: SourcePartition, task: PartitionCopyTask, cause: CopyFaultCause
     ) -> None:
-        """Accept a copy that may contain deleted keys, and report it. If tombstones expire faster
-        than the partition is read, no new copy would ever finish."""
+        """Stop restarting the backup of a compacted partition, and report that it may contain keys
+        that the source has deleted.
+
+        If tombstones expire faster than the partition can be read, no new attempt would ever
+        finish.
+        """
         task.may_have_deleted_keys = True
         text = (
             f"{DELETED_KEYS}, because it took longer than delete.retention.ms="

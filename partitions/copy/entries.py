@@ -102,23 +102,26 @@ def of_description(
 
 
 Made = Mapping[str, Collection[str]]
-"""Maps an entry's key to the values that a mirror may have written for it, according to its
-journal."""
+"""Maps the key of a setting, ACL, quota or user to the values that a mirror may have written for it
+in the target cluster. The mirror records them in its journal topic before it writes them."""
 
 
 def foreign(present: Mapping[str, ClusterEntry[T_co]], made: Made) -> dict[str, ClusterEntry[T_co]]:
-    """Return, by name, the entries of the target that no mirror has written.
+    """Return, by name, the target cluster's settings, ACLs, quotas or users whose value no mirror
+    has written, and which must therefore not be overwritten.
 
-    All mechanisms of a user share one name, so an existing user does not get a second password
-    either.
+    A user's credentials for all SCRAM mechanisms have the same name. So an existing user does not
+    get a second password for another mechanism either.
     """
     return {each.name: each for key, each in present.items() if each.value not in made.get(key, ())}
 
 
 def was_written(values: Collection[str]) -> bool:
-    """Return whether a key's values in the journal prove that the entry once existed in the target.
+    """Return whether a setting, ACL, quota or user once existed in the target cluster, judging by
+    the `values` that a mirror's journal has for it.
 
-    An entry that was only about to be added is recorded with its value twice.
+    A mirror that is only about to add an entry records the same value twice, so a repeated value
+    proves nothing.
     """
     return bool(values) and len(set(values)) == len(values)
 
@@ -132,7 +135,8 @@ def change_text(is_in_source: bool, is_present: bool) -> str:
 
 
 def kept_text(kept: ClusterEntry[object], wanted: ClusterEntry[object]) -> str:
-    """Return the message for an entry that keeps the target's own value instead of the source's."""
+    """Return the message that a setting, quota or user keeps the value that it already has in the
+    target cluster (`kept`), although the source has another (`wanted`)."""
     if isinstance(kept.thing, CopiedUser):
         return f"{kept.name} exists, and keeps the password that it has here"
     return f"{kept.name} stays {kept.value}; the source has {wanted.value}"

@@ -1,7 +1,9 @@
-"""Decides which entries a mirror must leave alone in its target, although it wrote them itself.
+"""Decides which settings, ACLs, quotas and users a mirror must no longer change in its target
+cluster, although it wrote them itself.
 
-A promotion ends the mirror's authority over a topic. But users, quotas, ACLs and default settings
-apply to the whole cluster, so changing them could still break the clients of a promoted topic.
+A *promoted* topic is one that is no longer mirrored, and is open to producers. But users, quotas,
+ACLs and default settings apply to the whole cluster, so changing them could still break the clients
+of such a topic.
 """
 
 from __future__ import annotations
@@ -20,8 +22,12 @@ _SETTINGS: Final = (CopySubject.SETTING, CopySubject.GROUP_SETTING, CopySubject.
 
 
 class InUse:
-    """Knows which topics of a mirror's target are open to producers, and which principals and
-    groups use the promoted ones."""
+    """Decides whether a mirror's change to a setting, ACL, quota or user could disturb clients of
+    the target cluster.
+
+    It knows the promoted topics (former mirror topics that are now open to producers), the
+    principals and groups that use them, and whether any other topic is open.
+    """
 
     def __init__(
         self,
@@ -31,8 +37,9 @@ class InUse:
         acls: Iterable[AclBinding] = (),
         groups: Mapping[str, Collection[str]] | None = None,
     ) -> None:
-        """Index the target's `acls`, and `groups`, which maps each group to the topics in which it
-        has offsets."""
+        """Describe the target cluster: `promoted` names its former mirror topics that are now open
+        to producers, and `acls` are its ACLs. `groups` maps each consumer group to the topics in
+        which it has offsets."""
         self._promoted = sorted(promoted)
         self._has_open_topics = has_open_topics
         self._groups = groups or {}
@@ -52,8 +59,9 @@ class InUse:
         present: Mapping[str, ClusterEntry[object]],
         made: Made,
     ) -> dict[str, str]:
-        """Return, by key, a message for each entry that differs from the source but must stay as it
-        is in the target."""
+        """Find the settings, ACLs, quotas or users that differ from the source, but that a mirror
+        must not change, for example because the target's clients depend on them. Returns a message
+        for each, by key."""
         found, names = {}, {entry.name for entry in present.values()}
         for key, entry in {**present, **source}.items():
             if key in source and key in present and present[key].value == entry.value:
@@ -72,8 +80,9 @@ class InUse:
     def _reached_by(
         self, subject: CopySubject, thing: object, is_new: bool, is_present: bool
     ) -> str | None:
-        """Return a promoted topic that adding, changing or removing `thing` may affect, or None if
-        the change is safe."""
+        """Return the name of a promoted topic (a former mirror topic, now open to producers) whose
+        clients may be affected if the ACL, user, quota or setting `thing` is added, changed or
+        removed. Returns None if the change is safe."""
         if not self._promoted:
             return None
         any_topic = self._promoted[0]

@@ -75,8 +75,9 @@ class TopicSelection(Struct, frozen=True):
 
 
 class CopySubject(StrEnum):
-    """The kinds of items that are copied and compared. Schemas are not among them, because they are
-    records of a topic."""
+    """The kinds of items that a backup, restore or mirror copies and compares, such as topics,
+    groups and ACLs. Schemas are not among them, because they are copied as the records of the
+    registry's topic."""
 
     TOPIC = "topics"
     PARTITION = "partitions"
@@ -131,12 +132,16 @@ class SourceTopic(Struct, frozen=True, kw_only=True):
     watermarks: dict[int, int] = {}
     """The high watermarks of the partitions in which an open transaction holds back records."""
     delay_states: list[DelayState | None] = field(name="rooms", default_factory=list)
-    """A delay topic has one state for each partition, which is None if it is not known in this
-    cycle. The list is empty if the source's release cannot export states. Backups store the field
-    under its released name."""
+    """For a delay topic, this says for each partition which records are already delivered or
+    cancelled, or has None if that could not be read this time.
+
+    The list is empty if the source runs a release that cannot export this state. Backups store the
+    field under its old name, `rooms`.
+    """
     is_bound: bool = True
-    """False means that this delay topic delivers nothing, because its target topic was deleted,
-    even if a new one has the same name."""
+    """Whether a delay topic is still connected to the target topic into which it delivers due
+    records. It is False once that topic was deleted, even if a new one has the same name, and
+    nothing is delivered then."""
 
     @property
     def may_repeat(self) -> bool:
@@ -249,19 +254,22 @@ class ClusterDescription(Struct, frozen=True, kw_only=True):
     """A message for each thing that the source has, but that could not be included in this
     description."""
     denied: list[str] = []
-    """The messages in `omitted` that make a copy incomplete. The others are only notices."""
+    """The messages in `omitted` about things that could not be read, for example for lack of
+    permissions, and without which a copy counts as incomplete. The other messages in `omitted` are
+    only notices."""
     unseen: list[CopySubject] = []
-    """The subjects, such as ACLs, that could not be read in full. An entry's absence there does not
-    mean that it was deleted."""
+    """The kinds of items, such as ACLs or quotas, that could not be read in full from the cluster.
+    If this description lacks an item of such a kind, that does not mean that it was deleted."""
     left_out: list[str] = []
     """The names of the topics that the user's options did not select."""
     unnamed: list[str] = []
-    """The topics in `left_out` that merely match no `--topic`, as opposed to matching an
-    `--exclude`."""
+    """The names of the topics that are not copied only because no `--topic` pattern matches them.
+    `left_out` has these too, and also those that match an `--exclude`."""
     unreadable: list[str] = []
     """The names of the selected topics whose settings this user may not read."""
     registry: str = SCHEMAS
-    """The name of the schema registry's topic, which need not exist."""
+    """The name of the topic in which the cluster's schema registry stores its schemas. The cluster
+    need not have that topic."""
 
 
 class CopyPosition(NamedTuple):
@@ -272,16 +280,18 @@ class CopyPosition(NamedTuple):
     offset: int
     """The next offset to copy."""
     since_ms: int
-    """The time at which the copy was begun or last complete. No tombstone that it still needs was
-    compacted before then."""
+    """The wall-clock time at which the partition's copy was begun, or had last caught up with
+    the source. Tombstones that the copy still needs can only have been compacted away after this
+    time."""
     epoch: int = -1
     """The source's leader epoch of the batch before `offset`; -1 if that is not known."""
     generation: int = 0
     """Distinguishes a backup's copies of one partition. It rises whenever the partition must be
     copied again from its start."""
     last_batch: tuple[int, int] | None = None
-    """The base offset and `fingerprint` of the source's batch that ends at `offset`, or None. While
-    the source still has that batch, no records need to be compared."""
+    """The base offset and content checksum (`fingerprint`) of the last batch that was copied, or
+    None. If the source still has that batch, it has not been truncated, and no single records need
+    to be compared."""
 
 
 class WantedRange(NamedTuple):
@@ -343,9 +353,12 @@ class CopyFaultKind(StrEnum):
 
 
 OVERTAKEN_ENDING: Final = " before they were copied"
-"""Only the message of `CopyFaultKind.OVERTAKEN` ends with these words. A stopped mirror stores
-just the message, and this and earlier releases recognize the kind by it. So the words must not
-change."""
+"""The message about records that the source deleted before they were copied
+(`CopyFaultKind.OVERTAKEN`) ends with these words, and no other fault's does.
+
+A stopped mirror stores only the message, and this and earlier releases recognize the kind of fault
+by its ending. So the words must not change.
+"""
 
 
 class CopyFaultCause(NamedTuple):
@@ -359,11 +372,11 @@ class CopyFaultCause(NamedTuple):
 
 
 Read = Callable[[int, int], Awaitable[CopyChunk | CopyFaultCause]]
-"""A function `read(start, end)` that returns a partition's next chunk, or a fault. The chunk covers
-at least one offset, and does not pass `end`."""
+"""A function `read(start, end)` that returns a partition's batches from offset `start` on, or the
+reason why they cannot be read. The result covers at least one offset, and does not pass `end`."""
 ReadBack = Callable[[SourcePartition, CopyPosition], Read]
-"""A function that takes a partition and its copy's position, and returns a `Read` of that copy in
-the target."""
+"""A function that takes a partition and how far it has been copied, and returns a function that
+reads the copied batches back from the target, for comparison with the source."""
 
 
 class CopyFault(Struct, frozen=True, kw_only=True):
@@ -388,8 +401,8 @@ class CopyFault(Struct, frozen=True, kw_only=True):
 
     @property
     def is_cured(self) -> bool:
-        """Return whether copying the partition again has made up for the fault, so that it is only
-        a notice."""
+        """Return whether the fault was a truncation or missed tombstones, and copying the partition
+        again from its start has repaired it. The user then only gets a notice."""
         return self.is_copied_anew and self.kind in (
             CopyFaultKind.TOMBSTONES,
             CopyFaultKind.TRUNCATED,
@@ -423,21 +436,22 @@ class CopySource(Protocol):
     async def check(
         self, positions: Mapping[SourcePartition, CopyPosition], read_back: ReadBack
     ) -> Mapping[SourcePartition, CopyPosition | CopyFaultCause]:
-        """Verify that the source still has the logs from which the copies were made, except where
-        that is already known.
+        """Check that the source has not lost or replaced records that were already copied, up to
+        `positions`. Partitions for which that is already known are skipped.
 
-        Returns, for each compared partition, its position with `last_batch` updated, or why it
-        cannot be continued.
+        Returns, for each compared partition, its position with `last_batch` updated, or why its
+        copy cannot be continued.
         """
 
     async def read(
         self, wanted: Mapping[SourcePartition, WantedRange], bytes_max: int
     ) -> Mapping[SourcePartition, CopyChunk | CopyFaultCause]:
-        """Read the next chunk of some wanted partitions, preferring the first ones, with about
-        `bytes_max` in all.
+        """Read the next batches of some of the `wanted` partitions, preferring the first ones,
+        about `bytes_max` in all.
 
-        A position at or beyond its wanted end gets an empty chunk, if the source has that offset. A
-        partition that needs a `check` gets no chunk.
+        A partition that is already at or beyond its wanted end offset gets an empty result, if the
+        source has that offset. A partition is omitted if the method `check` must first verify that
+        the source still has its copied records.
         """
 
 
@@ -470,8 +484,8 @@ class CopyTarget(Protocol):
         chunks: Mapping[SourcePartition, CopyChunk],
         positions: Mapping[SourcePartition, CopyPosition],
     ) -> Mapping[SourcePartition, CopyFaultCause]:
-        """Write the chunks durably, each at its partition's position. Returns the cause for each
-        partition that failed."""
+        """Append each partition's batches durably to its copy, which ends at its entry in
+        `positions`. Returns the cause for each partition whose write failed."""
 
     async def finish(
         self,

@@ -12,7 +12,8 @@ class CopyPace:
         self._network = network
         self._rate = bytes_per_second
         self._paid_s = network.now_s()
-        """The time by which the rate limit allows all bytes that were transferred so far."""
+        """The time at which all bytes transferred so far would have been sent at exactly the rate
+        limit. A caller that is ahead of it has to sleep."""
 
     async def pay(self, size: int) -> None:
         """Account for `size` transferred bytes, and sleep as long as the rate limit requires."""

@@ -21,17 +21,19 @@ from partitions.copy.model import SourceTopic
 
 
 class Sign(NamedTuple):
-    """A warning about lost data, whose text names the options that restore the earlier state."""
+    """A warning, shown before a restore, that the chosen recovery point lacks data which an earlier
+    point has. Its text names the command-line options that restore the earlier state."""
 
     text: str
     is_grave: bool
-    """A grave loss makes the restore fail if it would bring back no records at all."""
+    """Whether the loss is serious enough to refuse a restore that would bring back no records at
+    all."""
     is_trim: bool = False
 
     @property
     def is_difference(self) -> bool:
-        """Return whether the loss is reported as a difference from the source, or only as a
-        notice."""
+        """Return whether this loss of data makes the restore count as differing from the backed-up
+        cluster. Otherwise the user only gets a notice."""
         return self.is_grave and not self.is_trim
 
 
@@ -41,7 +43,12 @@ def offsets_of(topic: SourceTopic) -> int:
 
 
 class Accidents:
-    """Searches the history before one recovery point, `keys[index]`, for signs of lost data."""
+    """Finds signs that topics or records were lost before a backup's recovery point was taken, by
+    looking at earlier points.
+
+    `keys` are the object keys of the backup's recovery points, and `keys[index]` is the one to
+    restore.
+    """
 
     def __init__(
         self, repository: Repository, keys: PackedList[str], index: int, point: RecoveryPoint
@@ -64,10 +71,8 @@ class Accidents:
         return self._last_read[key]
 
     async def of_cluster(self) -> list[Sign]:
-        """Return warnings about topics that only earlier recovery points have.
-
-        A restore of the whole cluster from the newest point would not bring these topics back.
-        """
+        """Return warnings about topics that earlier recovery points contain, but the point to
+        restore does not. A restore of the whole cluster would not bring these topics back."""
         description, signs = self._point.description, []
         own = [topic for topic in description.topics if topic.name != description.registry]
         present = {topic.name for topic in description.topics}
@@ -140,8 +145,8 @@ class Accidents:
         return [Sign(text, is_grave and not self._is_purged(topic), is_trim=True)]
 
     async def _has_expired(self, topic: SourceTopic, before: RecoveryPoint) -> bool:
-        """Return whether the retention settings of the point `before` explain why the topic has
-        lost its records since."""
+        """Return whether ordinary retention explains why a topic has lost the records that it had
+        in the earlier recovery point `before`. The retention settings are taken from that point."""
         now = dict(topic.spans())
         for old, partition, copy, span in before.partitions():
             if not (new := now.get(partition)) or not span.start < span.end <= new.start:

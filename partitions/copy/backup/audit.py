@@ -12,16 +12,18 @@ from partitions.copy.model import OffsetSpan, SourcePartition
 
 PAGES_MAX: Final = 8
 OBJECTS_MAX: Final = 1000
-"""The audit of one cycle requests no further page once it has listed this many objects."""
+"""Each backup cycle lists some stored segments to check that none is lost. It requests no further
+page of the listing once it has seen this many objects."""
 
 
 async def audit(
     repository: Repository, point: RecoveryPoint
 ) -> tuple[Audited, dict[SourcePartition, OffsetSpan]]:
-    """Continue the search for lost segments where the cycle that wrote `point` stopped.
+    """Check that the object store still has some of the segments that a recovery point needs.
 
-    Returns the position for the next cycle, and for each damaged partition its last range of
-    missing offsets. As soon as one partition has a gap, all partitions are checked.
+    Each backup cycle checks only a few pages of the listing, starting where the cycle that wrote
+    `point` stopped. As soon as one partition has a gap, all partitions are checked. Returns where
+    the next cycle continues, and for each damaged partition its last range of missing offsets.
     """
     copies = {
         layout.folder_of(partition, copy.generation): (partition, span)

@@ -24,12 +24,13 @@ that match."""
 async def groups_to_restore(
     client: Client, plan: RestorePlan, present: Collection[str], matching: Matching
 ) -> list[CopiedGroup]:
-    """Return the plan's consumer groups, without offsets in renamed topics that an active group
-    does not read.
+    """Return the consumer groups to restore, after checking those that have active members in the
+    cluster.
 
     A coordinator accepts no offsets from outside for a group that has members. If those members
-    would read a restored topic, they would repeat finished work, so this raises CopyRefused.
-    `present` names the topics that an interrupted restore has already created.
+    would read a restored topic, they would repeat finished work, so this raises CopyRefused. If
+    they would not read a topic that is restored under a new name, the group's offsets in that topic
+    are dropped. `present` names the topics that an interrupted restore has already created.
     """
     topics = {topic.id: topic for topic in plan.description.topics}
     live = await _with_members(client, [g.name for g in plan.description.groups if g.offsets])
@@ -106,11 +107,11 @@ def _would_read(
 def delay_topics_left_unbound(
     topics: list[SourceTopic], present: Mapping[str, describing.Entries]
 ) -> list[str]:
-    """Return a warning for each delay topic in the cluster that delivers into one of the restored
-    `topics`.
+    """Return a warning for each existing delay topic whose target has the name of one of the
+    restored `topics`.
 
-    Such a delay topic stays bound to the id of the deleted topic, so it delivers nothing to the
-    restored one.
+    A delay topic holds records until they are due, and then delivers them to a target topic, which
+    it identifies by topic id. A restored topic has a new id, so it receives nothing.
     """
     names = {topic.name for topic in topics}
     return [

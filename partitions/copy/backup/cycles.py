@@ -1,5 +1,8 @@
-"""Coordinates a backup writer with other writers and prunes: announces cycles, publishes their
-recovery points."""
+"""Lets a backup process run safely beside other backup processes and `quorate backup prune`.
+
+A *cycle* is one round of copying, which ends with a recovery point. This module gives each cycle
+its number, and stores its recovery point unless a prune may delete data that the point needs.
+"""
 
 from __future__ import annotations
 
@@ -19,18 +22,18 @@ class Outdated(CopyUnavailable):
 
 
 class BackupCycles:
-    """Numbers the backup cycles of one writer, and publishes their recovery points. Methods raise
-    CopyError."""
+    """Numbers the cycles (rounds of copying) of one backup process, and stores the recovery point
+    that each cycle produces. Methods raise CopyError."""
 
     def __init__(self, repository: Repository) -> None:
         self.number = 0
         self.key = ""
         self.point: RecoveryPoint | None = None
-        """The recovery point that the cycle builds on (its *base*), and after `publish` the new
-        one. It is stored under `key`."""
+        """The previous recovery point, from which the current backup cycle continues, and after
+        `publish` the new one. `self.key` is its object key."""
         self.decided = Decisions()
-        """The decisions of prunes and full copies, as they were when the current cycle was
-        announced."""
+        """What prunes may delete from the backup, and which copies `--full` has replaced, as read
+        at the start of the current backup cycle."""
         self.damage: list[str] = []
         self.has_lost_objects = False
         """This is set when objects have disappeared from the backup, so that the writer's cached
@@ -41,8 +44,9 @@ class BackupCycles:
         self._markers: list[str] = []
 
     async def announce(self, cluster_id: str) -> None:
-        """Begin a cycle: load the newest recovery point, and write a marker with a number above all
-        earlier cycles."""
+        """Begin a backup cycle: load the newest recovery point, choose a cycle number above all
+        earlier ones, and store an empty object with that number, so that other backup processes see
+        it."""
         newest = self.key if layout.number_of(self.key) else await self._newest()
         markers, keys = await self._since(layout.number_of(newest))
         self.decided = await self._log.read()
@@ -66,10 +70,11 @@ class BackupCycles:
         return max(await self._repository.newest_points(1), default="")
 
     async def _since(self, number: int) -> tuple[PackedList[str], list[str]]:
-        """List the cycle markers and the recovery points from cycle `number` on.
+        """List the marker objects of backup cycles in progress, and the recovery points of finished
+        ones, from cycle `number` on.
 
-        Markers are listed first. A marker is only removed after its point is written, so no cycle
-        is missed.
+        A cycle only removes its markers after it has written its recovery point. The markers are
+        listed first, so no cycle is missed.
         """
         markers = await self._repository.markers(number)
         return markers, [each.key for each in await self._repository.points(number or 1)]
@@ -124,8 +129,8 @@ class BackupCycles:
             self._cluster_id = cluster_id
 
     async def publish(self, point: RecoveryPoint) -> None:
-        """Write the cycle's recovery point. Raises Outdated if a prune may remove something that it
-        needs."""
+        """Store the recovery point that completes this backup cycle. Raises Outdated if a
+        concurrent `quorate backup prune` may delete an object that the point needs."""
         key, data = layout.encode_point(self.number, point)
         # The draft is written before the decisions are read, and a prune does the opposite. So
         # either the check below sees the prune's decisions, or the prune sees this draft and spares
@@ -155,10 +160,11 @@ class BackupCycles:
                 )
 
     async def hand_over(self) -> bool:
-        """Make all writers continue from the full copy that this writer has just published.
+        """Record in the backup that all backup processes must continue from the recovery point that
+        this process has just made with `--full`, instead of from older copies of the partitions.
 
-        Returns whether its recovery point is still the newest. If not, only the points of later
-        cycles are certain to use the full copy.
+        Returns whether that point is still the newest. If not, only the points of later cycles are
+        certain to use the new copies.
         """
         assert self.point is not None
         copies = self.point.partitions()

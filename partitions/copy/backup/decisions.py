@@ -1,5 +1,8 @@
-"""Stores what prunes and full copies have decided for all writers of a backup. Decisions are never
-revoked."""
+"""Stores the *decisions* that all processes writing to one backup must obey.
+
+A prune decides which recovery points and segments may be deleted. `quorate backup create --full`
+decides that its new copies of the partitions replace the old ones. Decisions are never revoked.
+"""
 
 from __future__ import annotations
 
@@ -25,19 +28,22 @@ class Decisions(Struct, frozen=True, kw_only=True):
     """
 
     oldest_point: str = ""
-    """Recovery points with lower keys are pruned, even if they are written later."""
+    """The object key of the oldest recovery point that is kept. Any point with a lower key counts
+    as pruned, even if it is written later."""
     starts: dict[str, tuple[int, int]] = {}
-    """Maps a partition to (generation, offset). All earlier generations are condemned, and so are
-    the records of that generation before the offset."""
+    """Maps a partition to the (generation, offset) before which prunes may delete its data: all
+    earlier generations, and that generation's records below the offset. A generation is one copy of
+    the partition in the backup."""
     generations: dict[str, list[int]] = {}
-    """Maps a partition to the generations, beyond its entry in `starts`, that are condemned
-    entirely."""
+    """Maps a partition to the generations (its numbered copies in the backup) that prunes may
+    delete entirely, in addition to those that `starts` covers."""
     full_point: str = ""
-    """The key of the latest recovery point that `--full` has made. All writers continue its
-    copies."""
+    """The key of the latest recovery point made by `quorate backup create --full`, which copies
+    every partition again. All backup processes append to those new copies from then on."""
     full_generations: dict[str, int] = {}
-    """Maps a partition to the lowest generation that writers may continue, even after `full_point`
-    is pruned."""
+    """Maps a partition to the generation (number) of the copy that the latest `--full` backup made.
+    No backup process may append to an older copy, even after the recovery point `full_point` is
+    pruned."""
 
     def condemns(self, partition: SourcePartition, generation: int, offset: int) -> bool:
         """Return whether a prune may at any time delete the record at this offset of a partition's
@@ -47,14 +53,15 @@ class Decisions(Struct, frozen=True, kw_only=True):
         return is_early or generation in self.generations.get(name, ())
 
     def highest_generation(self) -> int:
-        """Return the highest generation that any decision mentions. A higher one is safe for a new
-        copy."""
+        """Return the highest generation (the number of a partition's copy) that these decisions
+        mention. A new copy with a higher number is not affected by any of them."""
         whole = [each for own in self.generations.values() for each in own]
         partly = [generation for generation, _ in self.starts.values()]
         return max([0, *whole, *partly, *self.full_generations.values()])
 
     def merged(self, other: Decisions) -> Decisions:
-        """Return the union of these decisions and `other`."""
+        """Combine two sets of decisions. The result lets prunes delete whatever either set allows,
+        and keeps the later of the two `--full` backups."""
         starts = _highest(self.starts, other.starts)
         generations = {}
         for name in self.generations | other.generations:
@@ -75,8 +82,8 @@ def _highest(one: dict[str, T], other: dict[str, T]) -> dict[str, T]:
 
 
 class DecisionLog:
-    """Reads and extends the stored decisions of prunes and full copies in one backup. Methods raise
-    CopyError."""
+    """Reads and writes a backup's `Decisions`: the objects that record what prunes may delete, and
+    which copies `--full` has replaced. Methods raise CopyError."""
 
     def __init__(self, repository: Repository) -> None:
         self.damage: list[str] = []
@@ -86,7 +93,9 @@ class DecisionLog:
         self._decided = Decisions()
 
     async def read(self) -> Decisions:
-        """Return the merge of all decisions that were published before this call."""
+        """Read all decision objects of the backup (what prunes may delete, and what `--full` has
+        replaced), and merge them. The result includes everything that was published before this
+        call."""
         for _ in range(READS_MAX):
             listed = await self._repository.listed(layout.DECISIONS)
             keys = [each.key for each in listed if layout.is_decision(each.key)]
@@ -105,7 +114,8 @@ class DecisionLog:
         raise CopyUnavailable("other commands keep changing the backup")
 
     async def publish(self, news: Decisions) -> Decisions:
-        """Store `news` together with the earlier decisions, and return the merged result."""
+        """Merge the new decisions `news` with those already stored in the backup, store the result
+        as one object, and return it."""
         before = await self.read()
         decided, replaced = before.merged(news), self._keys
         if decided != before or self.damage:

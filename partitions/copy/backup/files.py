@@ -17,7 +17,8 @@ from partitions.copy.model import CopiedUser, CopyRefused
 
 USERS: Final = "users"
 STORE: Final = "store"
-"""USERS and STORE are the keys of the two files in `RecoveryPoint.files`."""
+"""USERS names a backup's file of SCRAM credentials, and STORE its snapshot of the key-value store.
+Both are keys in `RecoveryPoint.files`."""
 
 
 class StoreBackup(NamedTuple):
@@ -36,8 +37,8 @@ ReadStore = Callable[[], Awaitable[StoreBackup]]
 
 
 async def no_store() -> StoreBackup:
-    """Return no snapshot. This is the `ReadStore` of a backup that leaves out the key-value
-    store."""
+    """Return an empty result instead of a snapshot. A backup that leaves out the brokers' key-value
+    store uses this as its function for taking snapshots."""
     return StoreBackup()
 
 
@@ -59,10 +60,11 @@ class FileWriter:
         store: StoreBackup,
         before: Mapping[str, BackupFile],
     ) -> dict[str, BackupFile]:
-        """Return the files for the recovery point of cycle `number`, by name.
+        """Store the SCRAM users and the key-value store's snapshot for backup cycle `number`, and
+        return references to the stored objects, by name.
 
-        `before` has the files of the previous point. They are reused where the content is
-        unchanged.
+        `before` has the references of the previous recovery point. An object whose content is
+        unchanged is reused instead of written again.
         """
         files = {}
         wanted = {

@@ -36,7 +36,8 @@ FILES: Final = "files"
 CYCLES: Final = "rounds"  # the stored spelling
 DECISIONS: Final = "decisions"
 POINT_LEVELS: Final = 3
-"""There are this many folders between `nested(POINTS)` and a recovery point."""
+"""The object key of a recovery point has this many levels of folders below `nested(POINTS)`. They
+are named after groups of digits of the backup cycle's number."""
 VERSION_DATA: Final = bytes.fromhex(
     "1f8b0800000000000203ab562a4b2d2acecccf53b232aa0500f0c91d5a0d000000"
 )
@@ -60,8 +61,9 @@ _MARKER: Final = re.compile(rf"{CYCLES}/\d{{12}}(?:_\d+|(_\d{{15}}_[0-9a-f]{{8}}
 
 
 class PartitionCopy(Struct, frozen=True, array_like=True):
-    """Identifies the copy of a partition that a recovery point uses. `CopyPosition` explains the
-    fields."""
+    """A recovery point's entry for one partition: which of the backup's copies of the partition
+    holds its records, and what is needed to continue that copy. The fields mean the same as in
+    `CopyPosition`."""
 
     generation: int
     first: int
@@ -88,13 +90,15 @@ class Deleted(Struct, frozen=True):
     is_left_out: bool = False
     """The source still had the topic, but the backup's options no longer selected it."""
     is_kept: bool = False
-    """The topic still exists, and is only absent from `--topic`, not excluded. Prunes therefore
-    keep its last recovery point."""
+    """Whether prunes must keep the topic's last recovery point. That is so if the source still has
+    the topic, and the backup only omits it because no `--topic` pattern matches, rather than
+    because of `--exclude`."""
 
 
 class Setback(Struct, frozen=True):
-    """Records that a topic lost `offsets` offsets after the recovery point `last_point`, because
-    partitions were emptied or truncated."""
+    """Records that partitions of a topic were emptied or truncated in the source, so that a restore
+    can warn about it. `offsets` is the number of offsets lost, and `last_point` the key of the last
+    recovery point from before the loss."""
 
     topic_id: str
     last_point: str
@@ -103,10 +107,11 @@ class Setback(Struct, frozen=True):
 
 
 class Audited(Struct, frozen=True, array_like=True):
-    """The position at which the search for lost segments continues in the next backup cycle.
+    """A cursor for the check that no stored segment has gone missing, of which each backup cycle
+    does a small part.
 
-    The segments in `folder` are known to exist up to `key` and `offset`. An empty key means that
-    the whole folder was checked.
+    The segments in `folder` are known to exist up to the object `key` and the record offset
+    `offset`. An empty key means that the whole folder was checked.
     """
 
     folder: str = ""
@@ -122,10 +127,11 @@ class RecoveryPoint(Struct, frozen=True, kw_only=True):
     """The source cluster without its users. Each partition's offset range is the one that the
     backup holds."""
     copies: dict[str, list[PartitionCopy | None]]
-    """Maps a topic id to the copy of each of its partitions, which is None if the backup has
-    none."""
+    """Maps a topic id to a list with an entry for each partition, which says where the backup has
+    that partition's records. The entry is None if it has no copy of the partition."""
     files: dict[str, BackupFile] = {}
-    """Refers to the files `users` and `store`, if the backup has them."""
+    """References to the stored objects with the SCRAM credentials (`users`) and the key-value
+    store's snapshot (`store`), if the backup includes them."""
     deleted: list[Deleted] = []
     faults: list[CopyFault] = []
     setbacks: list[Setback] = []
@@ -162,13 +168,14 @@ class BackupSegment(NamedTuple):
     size: int = 0
     modified_ms: int = 0
     is_extra: bool = False
-    """The source had already deleted these offsets, and only `--all-records` restores them. The
-    object may extend beyond `end`, and a gap here is not damage."""
+    """Whether the source had already deleted these offsets at the time to restore, so that only
+    `--all-records` restores them. The stored object may then extend beyond `end`, and missing
+    offsets do not count as damage."""
 
 
 class Owner(NamedTuple):
-    """Names the partition and the generation that a stored segment belongs to, and the segment's
-    end offset."""
+    """What a stored segment's key says about it: its partition, its generation (which of the
+    backup's copies of that partition it is part of), and its end offset."""
 
     topic_partition: SourcePartition
     generation: int
@@ -186,75 +193,84 @@ def is_intact(key: str, data: bytes) -> bool:
 
 
 def source_key(cluster_id: str) -> str:
-    """Return the key of the object that claims a backup's URL for this cluster."""
+    """Return the key of the object which records that the backup belongs to this cluster, so that
+    no other cluster is backed up to the same URL."""
     return f"{SOURCES}/{sha256(cluster_id.encode()).hexdigest()[:32]}"
 
 
 def nested(folder: str) -> str:
-    """Return the subfolder that version 2 of the backup format writes to.
+    """Return the subfolder of `folder` in which version 2 of the backup format stores its objects.
 
-    Its keys sort after those of version 1. They are spread over further folders, so that the last
-    ones can be found without listing all.
+    Object keys in it sort after those that version 1 wrote directly into `folder`. They are spread
+    over further subfolders, so that the last ones can be found without listing all.
     """
     return f"{folder}/v2"
 
 
 def cycle_prefix(folder: str, number: int) -> str:
-    """Return the common key prefix of the recovery points or files that cycle `number` writes to
-    `folder`."""
+    """Return the prefix of the object keys that the backup cycle with this number writes below
+    `folder`. The cycle's digits are split into subfolders, to keep listings short."""
     digits = f"{number:012}"
     return f"{nested(folder)}/{digits[:6]}/{digits[6:8]}/{digits[8:10]}/{digits}"
 
 
 def number_of(key: str) -> int:
-    """Return the sequence number in the key of a point, file, marker or decision. Keys of format
-    version 1 have none, and give 0."""
+    """Return the 12-digit sequence number at the start of an object's name, such as the number of
+    the backup cycle that wrote a recovery point. Keys of backup format version 1 have none, and
+    give 0."""
     digits = key.rpartition("/")[2].partition("_")[0]
     return int(digits) if len(digits) == 12 else 0
 
 
 def announcement_key(number: int) -> str:
-    """Return the key of the marker which says that a cycle with this number has begun."""
+    """Return the key of the empty object that a backup process stores to announce that it has begun
+    the backup cycle with this number."""
     return f"{CYCLES}/{number:012}"
 
 
 def draft_key(point_key: str) -> str:
-    """Return the key of a recovery point's draft: a copy that is written first, so that prunes
-    spare what the point needs."""
+    """Return the key of a recovery point's draft. The draft is a duplicate that is stored before
+    the point itself, so that a concurrent prune sees it and does not delete the objects that the
+    point needs."""
     return f"{CYCLES}/{point_key.rpartition('/')[2]}"
 
 
 def is_marker(key: str) -> bool:
-    """Return whether the key names a cycle marker: the announcement of a cycle, or the draft of its
-    recovery point."""
+    """Return whether the key names a *marker*, a temporary object of a backup cycle in progress.
+    That is either the announcement that the cycle has begun, or the draft (advance duplicate) of
+    its recovery point."""
     return _MARKER.fullmatch(key) is not None
 
 
 def point_of_draft(key: str) -> str | None:
-    """Return the key of a draft's recovery point, and None for other markers."""
+    """Given the key of a draft (the duplicate that is stored ahead of a recovery point), return the
+    key of the recovery point itself. Any other key gives None."""
     found = _MARKER.fullmatch(key)
     return cycle_prefix(POINTS, number_of(key)) + found[1] if found and found[1] else None
 
 
 def decision_key(number: int, data: bytes) -> str:
-    """Return the key for encoded `Decisions`. `number` must be above those of the objects that they
-    replace."""
+    """Return the object key for `data`, the encoded `Decisions` about what prunes may delete from a
+    backup. `number` must be higher than that of every decision object which this one replaces."""
     return f"{DECISIONS}/{number:012}_{checksum(data)}.json.gz"
 
 
 def is_decision(key: str) -> bool:
-    """Return whether the key names an object with `Decisions`."""
+    """Return whether the key names one of the objects that record what prunes may delete from a
+    backup, and which copies `--full` has replaced (`Decisions`)."""
     return _DECISION.fullmatch(key) is not None
 
 
 def file_key(number: int, name: str, data: bytes) -> str:
-    """Return the key of a `BackupFile` that the cycle with this number writes."""
+    """Return the object key for a file of SCRAM users or a key-value store snapshot. It consists of
+    the backup cycle's number, the file's name and the checksum of `data`."""
     return f"{cycle_prefix(FILES, number)}_{name}_{checksum(data)}"
 
 
 def first_file_key(point_key: str) -> str:
-    """Return a lower bound for the keys of the files that the recovery point's cycle, or any later
-    cycle, writes."""
+    """Return the object key from which the files (SCRAM users and key-value store snapshots) of a
+    recovery point's backup cycle begin. The files that this or any later cycle writes sort at or
+    after it."""
     number = number_of(point_key)
     return cycle_prefix(FILES, number) if number else f"{FILES}/{time_of(point_key):015}"
 
@@ -271,7 +287,8 @@ def name_of(topic_partition: SourcePartition) -> str:
 
 
 def folder_of(topic_partition: SourcePartition, generation: int) -> str:
-    """Return the folder with the segments of one generation of a partition's copy."""
+    """Return the backup's folder for the segments of one copy of a partition. `generation` tells
+    the copies apart: it rises whenever the partition is copied again from its start."""
     return f"{RECORDS}/{name_of(topic_partition)}_{generation}"
 
 
@@ -282,7 +299,8 @@ def segment_prefix(folder: str, start: int) -> str:
 
 
 def segment_key(folder: str, chunk: CopyChunk) -> str:
-    """Return the key under which a chunk is stored. Segment keys sort by their first offset."""
+    """Return the object key under which a chunk (the batches of one offset range) is stored as a
+    segment in `folder`. Segment keys sort by their first offset."""
     oldest_ms, latest_ms = chunk.times
     about = f"{chunk.epoch}_{oldest_ms}_{latest_ms}_{checksum(chunk.batches)}"
     return f"{segment_prefix(folder, chunk.start)}_{chunk.end:020}_{about}.log"
@@ -349,7 +367,8 @@ def decode(key: str, data: bytes, kind: type[T]) -> T:
 
 
 def encode_point(number: int, point: RecoveryPoint) -> tuple[str, bytes]:
-    """Return the key and the content of a cycle's recovery point. Raises CopyRefused."""
+    """Serialize the recovery point of backup cycle `number`, and return its object key and its
+    bytes. Raises CopyRefused if it could not be read back, or its time is out of range."""
     data = encode(point)
     key = (
         f"{cycle_prefix(POINTS, number)}_{point.description.taken_ms:015}_{checksum(data)}.json.gz"

@@ -53,8 +53,8 @@ class RestoreSelection:
 
 
 class TopicOrigin(NamedTuple):
-    """The recovery points before and after the chosen time that contain a topic. At least one is
-    not None."""
+    """The recovery points from which one topic is restored: those just before and just after the
+    time that the user has chosen. A point that lacks the topic is None, but at least one is set."""
 
     topic: SourceTopic
     before: RecoveryPoint | None
@@ -62,8 +62,8 @@ class TopicOrigin(NamedTuple):
 
     @property
     def latest(self) -> RecoveryPoint:
-        """Return the later of the topic's two recovery points, which covers all records to
-        restore."""
+        """Return the recovery point after the chosen restore time if it has the topic, and
+        otherwise the one before. It covers all of the topic's records that are to be restored."""
         point = self.after or self.before
         assert point is not None
         return point
@@ -79,14 +79,16 @@ class RestorePlan:
     """The cluster as it is to be restored, with the topics' new names and the offset ranges to
     copy."""
     origins: dict[str, TopicOrigin] = field(default_factory=dict)
-    """Maps each topic id to the recovery points from which the topic is restored."""
+    """Maps each topic id to the backup's recovery points just before and after the chosen time,
+    from which that topic is restored."""
     segments: dict[SourcePartition, PackedList[BackupSegment]] = field(default_factory=dict)
     notices: list[str] = field(default_factory=list)
     differences: list[str] = field(default_factory=list)
     """A message for each way in which the restored cluster will differ from the source."""
     generations: dict[str, tuple[str, ...]] = field(default_factory=dict)
-    """Maps a topic id to the folders of all copies of its partitions. It is only filled for
-    `--all-records`."""
+    """Maps a topic id to the names of its folders in the backup, one for each time that a partition
+    was copied from its start. It is only filled for `--all-records`, which also reads the older
+    copies."""
 
     def of_topic(self, topic: SourceTopic) -> Iterator[BackupSegment]:
         """Yield the planned segments of all partitions of a topic."""
@@ -143,10 +145,11 @@ async def make_plan(
 async def _points(
     repository: Repository, keys: PackedList[str], choice: RestoreSelection, skipped: list[str]
 ) -> tuple[int, RecoveryPoint | None, RecoveryPoint | None]:
-    """Find the recovery points around the chosen time, and return (index, before, after).
+    """Find the recovery points just before and after the time that the user wants to restore.
 
-    `index` is the position of `before` in `keys`. `after` is None unless a later point is needed to
-    reach the time. A message is appended to `skipped` if damaged points were passed over.
+    Returns (index, before, after), where `index` is the position of `before` in `keys`. `after` is
+    None unless a later point is needed to reach that time. A message is appended to `skipped` if
+    damaged points were passed over.
     """
     time_ms, damage = choice.time_ms, list[str]()
     wanted = len(keys) - 1 if time_ms is None else history.index_at(keys, time_ms)
@@ -239,8 +242,9 @@ def _check(
 
 
 def _origins(before: RecoveryPoint | None, after: RecoveryPoint | None) -> list[TopicOrigin]:
-    """Return the topics of both recovery points, sorted by name. If a topic was recreated in
-    between, the earlier one is chosen."""
+    """List the topics in either of two recovery points, sorted by name, each with the points that
+    contain it. If a topic was deleted and recreated between the points, the earlier topic is
+    listed."""
     later = {topic.id: topic for topic in after.description.topics} if after else {}
     found = {topic.name: TopicOrigin(topic, None, after) for topic in later.values()}
     for topic in before.description.topics if before else ():
@@ -257,8 +261,9 @@ async def _named(
     *,
     skips_damage: bool,
 ) -> TopicOrigin:
-    """Find the topic with the name or id `wanted`, or else the most recently deleted one that had
-    it."""
+    """Find the topic that the user wants to restore, by the name or id `wanted`. If it is not among
+    the `present` topics, search earlier recovery points for the most recently deleted match. Raises
+    BackupMissing if there is none."""
     for origin in present:
         if wanted in (origin.topic.name, origin.topic.id):
             return origin
@@ -397,8 +402,9 @@ async def _deleted_records(
     own: PackedList[BackupSegment],
     kept: tuple[layout.PartitionCopy, OffsetSpan],
 ) -> PackedList[BackupSegment]:
-    """Return the segments with records below a partition's log start offset, including those of
-    earlier generations of its copy."""
+    """Return the backup's segments with records that the source had already deleted (those below
+    the partition's log start offset), for `--all-records`. Older copies of the partition in the
+    backup are searched too."""
     (copy, span), copies = kept, [own]
     for name in plan.generations[topic_partition.topic_id] if copy.first else ():
         partition, _, generation = name.partition("_")
@@ -446,11 +452,11 @@ async def _cut(
 def _groups(
     plan: RestorePlan, topics: list[SourceTopic], choice: RestoreSelection
 ) -> list[CopiedGroup]:
-    """Return the consumer and share groups to restore, with each topic's offsets taken from that
-    topic's own recovery point.
+    """Return the consumer and share groups to restore. Their offsets in each topic come from the
+    recovery point from which that topic is restored.
 
-    A restore of single topics includes the groups that have offsets in them, and the group that is
-    named like one of them, as a queue's is.
+    If the user restores only some topics, a group is included if it has offsets in one of them, or
+    has the same name as one, as the share group of a work queue does.
     """
     by_id = {topic.id: topic for topic in topics}
     owned: dict[int, tuple[RecoveryPoint, set[str]]] = {id(plan.point): (plan.point, set())}

@@ -30,10 +30,12 @@ def make_point(
     decided: Decisions,
     last_points: Mapping[str, RecoveryPoint],
 ) -> RecoveryPoint:
-    """Build the recovery point of a cycle, still without its files.
+    """Build the recovery point that describes the result of a backup cycle. The caller adds the
+    references to the SCRAM users and the key-value store's snapshot.
 
-    `base` is the key and content of the previous point. `last_points` has, by key, the last points
-    that contain topics which were left out for a while and are now back.
+    `base` is the key and content of the previous point. `last_points` is for topics that were left
+    out of the backup for a while and are now back: it has, by key, the last points that contained
+    them.
     """
     base_key, before = base
     earlier = {topic.id: topic for topic in before.description.topics} if before else {}
@@ -87,9 +89,11 @@ def make_point(
 
 
 def _faults_of_continued_copies(before: RecoveryPoint, after: RecoveryPoint) -> list[CopyFault]:
-    """Carry over the faults about missed tombstones, for partitions whose copy is continued.
+    """Return the faults about missed tombstones in the recovery point `before` that still apply to
+    the next point, `after`.
 
-    Such a copy may contain keys that the source has deleted, until a new generation replaces it.
+    A partition's copy that has missed tombstones may contain keys that the source has deleted. That
+    lasts until the partition is copied again from its start.
     """
     slow = [f for f in before.faults if f.kind is CopyFaultKind.TOMBSTONES and not f.is_copied_anew]
     if not slow:
@@ -108,8 +112,12 @@ def _faults_of_continued_copies(before: RecoveryPoint, after: RecoveryPoint) -> 
 def setbacks(
     before: RecoveryPoint, before_key: str, after: RecoveryPoint, oldest_key: str = ""
 ) -> list[Setback]:
-    """Return, for each topic of `after` that was ever emptied or truncated, its largest loss and
-    its latest one."""
+    """Return the losses of records (emptied or truncated partitions) to note in the recovery point
+    `after`.
+
+    They are carried over from the previous point, `before`, or found by comparing the two. Each
+    topic keeps at most two: its largest earlier loss, and its latest one.
+    """
     found: dict[str, list[Setback]] = {}
     for each in before.setbacks:
         if each.last_point >= oldest_key and each.topic_id in after.copies:
@@ -164,10 +172,11 @@ def _as_copied(
     before: SourceTopic | None,
     decided: Decisions,
 ) -> SourceTopic:
-    """Return the topic with the offset ranges that the backup really holds.
+    """Return the topic's description for a recovery point, with each partition's offset range
+    narrowed to what the backup really holds.
 
-    Records beyond the end offsets that the cycle described are left out, because their schemas may
-    not have been copied.
+    Records beyond the end offsets that were read at the start of the backup cycle are left out,
+    because their schemas may not have been copied.
     """
     earlier = dict(before.spans()) if before else {}
     spans: list[OffsetSpan | None] = []

@@ -39,9 +39,13 @@ from raftlog.thresholds import threshold
 
 ATTEMPTS: Final = 5
 ABANDONED_MS = threshold(3_600_000, tiny=(0,))
-"""A partition's copy that no recovery point refers to counts as abandoned if its generation was
-last written this long before the oldest kept point. It is then condemned, and a writer that had
-only paused copies the partition again."""
+"""A prune treats a partition's copy that no recovery point uses as abandoned if nothing was written
+for this long before the oldest kept point. All copies with the same generation number count
+together.
+
+The prune may then delete the copy. A backup process that had only paused copies the partition
+again.
+"""
 
 
 class Pruned(NamedTuple):
@@ -76,7 +80,8 @@ async def prune(
 
 
 class _Needs:
-    """Collects the segments and files that a set of recovery points and drafts refers to."""
+    """Collects which stored segments and files are needed by a set of recovery points, including
+    points that are about to be published, so that a prune does not delete them."""
 
     def __init__(self, oldest_key: str = "") -> None:
         self.starts: dict[tuple[SourcePartition, int], int] = {}
@@ -97,8 +102,8 @@ class _Needs:
             self.starts[own] = min(span.start, self.starts.get(own, span.start))
 
     def can_spare(self, key: str) -> bool:
-        """Return whether the key names a segment or a file that none of the collected points
-        needs."""
+        """Return whether the object with this key is a segment or file that none of the recovery
+        points added so far needs, and so is a candidate for deletion."""
         if (owner := layout.owner_of(key)) is not None:
             topic_partition, generation, end = owner
             # A segment is spare if it ends at or before the lowest needed offset, or if no point
@@ -173,8 +178,8 @@ class _Prune:
     async def _oldest_kept(
         self, points: PackedList[ObjectInfo], decided: Decisions, before_ms: int | None, keep: int
     ) -> ObjectInfo:
-        """Return the oldest recovery point that must stay. It is never one that an earlier prune
-        has condemned."""
+        """Return the oldest recovery point that this prune must keep. Points that an earlier prune
+        has already declared removable are never chosen, even if they still exist."""
         first = sum(key < decided.oldest_point for key in _keys(points))
         if first == len(points):
             raise await self._repository.why_empty()
@@ -196,8 +201,12 @@ class _Prune:
     async def _with_last_points(
         self, points: PackedList[ObjectInfo], first: int, index: int
     ) -> int:
-        """Lower `index`, the oldest point to keep, so that topics which `--topic` merely omits keep
-        their last recovery point."""
+        """Return the index of the oldest recovery point to keep: `index`, or lower if a topic would
+        otherwise lose its last point.
+
+        That only protects topics which still exist, and which later backups omit because no
+        `--topic` pattern matches them.
+        """
         newest = await history.point_or_damage(self._repository, points[-1].key)
         last_points = {
             each.name: each.last_point
@@ -239,11 +248,12 @@ class _Prune:
     async def _look_again(
         self, kept: _Needs, oldest_key: str, seen: PackedList[ObjectInfo]
     ) -> None:
-        """Add to `kept` the needs of the drafts and points that are not among the points `seen` at
-        first.
+        """Add to `kept` the objects needed by recovery points that have appeared since the prune's
+        first listing, `seen`.
 
-        A writer removes its draft only after it has written the point. Listing the drafts first
-        therefore finds at least one of the two.
+        A backup process first stores a draft (a duplicate) of its point, and removes the draft only
+        after it has written the point. Listing the drafts first therefore finds at least one of the
+        two.
         """
         await self._read_drafts(
             kept, oldest_key, _without_points(await self._repository.markers(), seen)
@@ -257,7 +267,8 @@ class _Prune:
                 await self._read_draft(kept, layout.draft_key(key))
 
     async def _read_draft(self, kept: _Needs, draft: str) -> None:
-        """Add a draft's needs to `kept`. A draft that has been removed since the listing needs
+        """Read a draft (the duplicate that is stored ahead of a recovery point), and add the
+        objects that it needs to `kept`. A draft that has been removed since the listing adds
         nothing.
 
         A retried request can write a removed draft again. So a draft that exists after a failed
@@ -287,10 +298,13 @@ class _Prune:
 def _condemned(
     spare: Iterable[ObjectInfo], kept: _Needs, removed: _Needs, oldest: ObjectInfo
 ) -> Decisions:
-    """Decide which of the spare segments to condemn, and return that as decisions to publish.
+    """Decide which segments a prune *condemns* (declares removable for good), and return that as
+    `Decisions` to store in the backup.
 
-    Being spare is not enough: a running writer may have stored segments that no point or draft
-    refers to yet. Each spare segment falls under the first case that fits:
+    `spare` lists the objects that no kept recovery point needs. That alone is not enough: a running
+    backup may have stored segments that no point refers to yet. So the segment's *generation*
+    decides, which is the number of the partition's copy that it belongs to. The first case that
+    fits applies:
 
         case        the segment's generation                    what is condemned
         superseded  is at most the lowest that a kept point     all before that generation's
@@ -338,9 +352,11 @@ def _condemned(
 
 
 def _doomed(spare: Iterable[ObjectInfo], decided: Decisions, kept: _Needs) -> Iterator[ObjectInfo]:
-    """Yield the objects to delete: those that are condemned, and that `kept` still does not need.
+    """Yield the objects to delete: those among `spare` that the stored decisions declare removable,
+    and that the kept recovery points still do not need.
 
-    Files have no decisions of their own. They are condemned together with the points that use them.
+    The decisions do not list files (SCRAM users and key-value store snapshots). These become
+    removable together with the points that use them.
     """
     for each in spare:
         owner = layout.owner_of(each.key)
@@ -352,15 +368,16 @@ def _doomed(spare: Iterable[ObjectInfo], decided: Decisions, kept: _Needs) -> It
 
 
 def _without_points(markers: Iterable[str], points: Iterable[ObjectInfo]) -> Iterator[str]:
-    """Yield the keys of the recovery points that have a draft among `markers`, but are not among
-    `points`."""
+    """Yield the keys of the recovery points that are announced but not written: their draft
+    (advance duplicate) is among the keys `markers`, but they are not among `points`."""
     return _difference(filter(None, map(layout.point_of_draft, markers)), _keys(points))
 
 
 def _finished(
     markers: PackedList[str], points: PackedList[ObjectInfo], oldest_key: str
 ) -> Iterator[str]:
-    """Yield the cycle markers that can be deleted.
+    """Yield the keys of the markers that a prune can delete. Markers are a backup cycle's temporary
+    objects: its announcement, and the draft of its recovery point.
 
     A marker stays if its cycle is later than the newest recovery point, or if it is the draft of a
     point that may still be published.

@@ -83,9 +83,11 @@ class Repository:
         self._scratch_in_use: Callable[[], Scratch | None] = lambda: None
 
     def packed(self, kind: type[T], items: Iterable[T] = ()) -> PackedList[T]:
-        """Return a compressed list, for items that may be as numerous as the backup's objects.
+        """Create a list that stores `items` compressed, for lists that may be as long as the backup
+        has objects.
 
-        All such lists share one scratch space, which is freed with the last of them.
+        All such lists share one temporary storage for blocks outside memory, which is freed with
+        the last of them.
         """
         scratch = self._scratch_in_use()
         if scratch is None and self._new_scratch is not None:
@@ -147,7 +149,8 @@ class Repository:
         return True
 
     async def mark_version(self) -> None:
-        """Write the object that makes releases of format version 1 refuse this backup, whose rules
+        """Store the object that marks the backup as format version 2, unless it exists. Older
+        releases that only know version 1 then refuse the backup, instead of breaking rules that
         they do not know."""
         try:
             await self.get(layout.VERSION_KEY, len(layout.VERSION_DATA))
@@ -218,8 +221,9 @@ class Repository:
             self._discards_from_s = self.network.now_s() + DISCARD_PAUSE_S
 
     async def markers(self, first: int = 0) -> PackedList[str]:
-        """Return the keys of the cycles' announcements and drafts that sort after the announcement
-        of cycle `first`."""
+        """List the keys of the temporary objects that backup cycles write while they run: an
+        announcement of the cycle, and a draft of its recovery point. The listing begins after the
+        announcement of cycle number `first`."""
         found = self.packed(str)
         await self.each_page(
             layout.CYCLES,
@@ -229,8 +233,9 @@ class Repository:
         return found
 
     async def points(self, first: int = 0) -> PackedList[ObjectInfo]:
-        """List the recovery points from cycle `first` on, including pruned ones that have not been
-        deleted yet."""
+        """List the objects of the recovery points that backup cycle number `first` and later cycles
+        have written. That includes points that a prune has declared removable, but has not deleted
+        yet."""
         found = self.packed(ObjectInfo)
         await self.each_page(
             layout.nested(layout.POINTS) if first else layout.POINTS,
@@ -295,10 +300,11 @@ class Repository:
     async def segments(
         self, folder: str, first: int = 0, *, only_nested: bool = False
     ) -> PackedList[BackupSegment]:
-        """List the segments in the folder of one partition's copy, ordered by their first offset.
+        """List the stored segments in `folder`, which holds one copy of a partition, ordered by
+        their first offset.
 
-        Segments that begin before offset `first` may be omitted. `only_nested` omits those of
-        format version 1.
+        Segments that begin before offset `first` may be omitted. With `only_nested`, only the
+        subfolder of backup format version 2 is listed, which omits segments written in version 1.
         """
         former, present, nested = (
             self.packed(BackupSegment),

@@ -57,8 +57,8 @@ from partitions.records import iter_records, split_batches
 from partitions.registry.state import RegistryState
 
 COMPARISONS_MAX: Final = 5
-"""The final comparison is attempted this many times, because a partition cannot be compared while
-its leader changes."""
+"""At its end, a restore compares the cluster with what it meant to write. It tries up to this many
+times, because a partition cannot be compared while its leader changes."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -105,15 +105,16 @@ class BackupRestore:
         self.store: bytes | None = None
         """The snapshot of the key-value store, which the caller restores."""
         self.additions = schemas.Additions()
-        """The schemas to merge into the cluster's registry. It is empty if the registry's topic is
-        restored unchanged."""
+        """The saved schemas to merge into the target cluster's schema registry. There are none if
+        the registry's topic is itself restored record by record."""
         self.replicas: dict[str, int] = {}
         """Maps each restored topic's name to the replication factor that it gets."""
         self.comparison = CopyComparison([])
-        """After `copy`, this says how the cluster compares with the plan."""
+        """The result of comparing the restored cluster with what the restore meant to write. The
+        method `copy` sets it."""
         self.is_opening = False
-        """An earlier run has written everything, and was interrupted while it opened the topics to
-        producers."""
+        """True if an earlier attempt at this restore has written all data, and was interrupted in
+        its last step, which opens the topics to producers."""
         self._repository = repository
         self._client = client
         self._choice = choice
@@ -210,8 +211,12 @@ class BackupRestore:
                 self.target.differs(text)
 
     async def _compare(self) -> None:
-        """Compare the cluster with the plan. Delay states are left out, because brokers trim them
-        to the restored records."""
+        """Compare the restored cluster with what the restore meant to write, and record the
+        differences.
+
+        Which records of delay topics count as delivered is not compared, because brokers limit that
+        state to the restored records.
+        """
         topics = [replace(topic, delay_states=[]) for topic in self._closed]
         for attempt in range(COMPARISONS_MAX):
             await self._client.network.sleep(attempt / 4)
@@ -227,12 +232,13 @@ class BackupRestore:
             self.target.differs(text)
 
     async def open(self, last_step: Callable[[], Awaitable[None]] | None = None) -> None:
-        """Open the restored topics to producers, by removing their copy state (the setting
-        `import.source`).
+        """Open the restored topics to producers, by removing the topic setting `import.source`,
+        which marks them as being restored.
 
-        An open topic no longer shows that it belongs to this restore. So the last topic first gets
-        a checksum of all names, and is opened after the others: a rerun after a crash recognizes
-        the restore by it. `last_step` runs once that checksum is stored, before any topic opens.
+        Without that setting, a topic no longer shows that it belongs to this restore. So a checksum
+        of all the topics' names is first stored in the last topic's setting, and that topic is
+        opened after the others. If the command is repeated after a crash, it recognizes the restore
+        by the checksum. `last_step` runs once the checksum is stored, before any topic opens.
         """
         names = [topic.name for topic in self._closed]
         if names:
@@ -261,8 +267,9 @@ class BackupRestore:
             self.target.differs(text)
 
     def _begun_with(self, keys: PackedList[str], present: Mapping[str, Entries]) -> PackedList[str]:
-        """Return the recovery points that existed when an interrupted run of this restore began, so
-        that it resumes from the same one."""
+        """Return the recovery points `keys`, without those taken after an interrupted attempt at
+        this restore began. The resumed restore then uses the same recovery point as that
+        attempt."""
         choice = self._choice
         wanted = {new or old for old, new in choice.topics.items()}
         for name, entries in present.items():
@@ -463,8 +470,12 @@ class BackupRestore:
         return False
 
     async def _plan_schemas(self, topics: list[SourceTopic], *, whole: SourceTopic | None) -> None:
-        """Decide which schemas to add to the cluster's registry. `whole` is the registry's topic if
-        all its schemas are wanted, and otherwise None."""
+        """Decide which saved schemas to add to the target cluster's schema registry, and collect
+        them in `self.additions`.
+
+        Normally these are the schemas that `topics` need. To add all saved schemas, pass the
+        backed-up registry's own topic as `whole`.
+        """
         if whole and (history := await self._history(self.plan.origins[whole.id])):
             self.additions.update(history.for_all())
             if count := history.state.skipped:

@@ -57,13 +57,15 @@ class BackupSource:
         return self._description
 
     async def hidden(self, names: Collection[str]) -> list[str]:
-        """Return no names, because a backup hides no topics from its reader."""
+        """Return an empty list. A live cluster may hide topics from a user through ACLs, but a
+        backup never does."""
         return []
 
     async def check(
         self, positions: Mapping[SourcePartition, CopyPosition], read_back: ReadBack
     ) -> dict[SourcePartition, CopyPosition | CopyFaultCause]:
-        """Report no changed positions, because the history in a recovery point never changes."""
+        """Return an empty result, without checking anything. A live source must be checked for
+        truncation of records that were already copied, but the records in a backup never change."""
         return {}
 
     async def read(

@@ -14,13 +14,14 @@ from partitions.copy.model import CopyChunk, CopyFaultCause, CopyFaultKind
 
 READ_BYTES: Final = 1024 * 1024
 READS_MAX: Final = 200
-"""A comparison with the source gives up after this many reads. The backup of a compacted topic
-keeps its whole history, so beyond this a new copy is less work."""
+"""When the end of a partition's backup is compared with the source, it is read at most this many
+times. The backup of a compacted topic keeps every record it ever copied, so beyond this limit it is
+less work to copy the partition again."""
 
 
 class BackupTail:
-    """Reads batches back from the segments of one partition's copy. Its method `read` is a `Read`,
-    and raises CopyError."""
+    """Reads record batches back from the backup's segments of one partition, so that they can be
+    compared with the source cluster. The method `read` raises CopyError."""
 
     def __init__(self, repository: Repository, folder: str) -> None:
         self._repository = repository

@@ -34,8 +34,11 @@ from partitions.records import imported, split_batches
 
 
 class BackupTarget:
-    """Implements `CopyTarget` for a backup. The caller must announce each cycle in `cycles` before
-    it describes the source."""
+    """Writes a cluster's records and metadata to a backup, as the copier's `CopyTarget`.
+
+    For each backup cycle, the caller must call `self.cycles.announce` before it reads the source's
+    topics and offsets.
+    """
 
     keeps_generations = True
 
@@ -49,8 +52,9 @@ class BackupTarget:
     ) -> None:
         self.cycles = BackupCycles(repository)
         self.is_full = is_full
-        """While this is set (`--full`), only copies that this writer has begun are continued, so
-        every partition is copied again."""
+        """While this is True (`--full`), the partitions' existing copies in the backup are ignored,
+        and every partition is copied again from its start. Only copies that this process has begun
+        are continued."""
         self.store_failed = False
         """The last cycle could not read the key-value store."""
         self._repository = repository
@@ -62,9 +66,13 @@ class BackupTarget:
         self._published = 0
         self._other_bases: dict[str, RecoveryPoint] = {}
         self._listed: set[SourcePartition] = set()
-        """These partitions are known to have no segments beyond their positions. A cycle that
-        publishes no recovery point may leave such segments, and records from another history of the
-        source must not be written beside them. So the set is cleared after such a cycle."""
+        """The partitions for which the backup is known to have no segments beyond the offset that
+        this process has copied to.
+
+        A backup cycle that ends without a recovery point may leave such segments. If the source is
+        then truncated, different records must not be stored for the same offsets. So the set is
+        cleared after such a cycle.
+        """
 
     @property
     def has_published(self) -> bool:
@@ -142,10 +150,11 @@ class BackupTarget:
         return not self.cycles.decided.condemns(partition, at.generation, start)
 
     async def _read_other_bases(self, description: ClusterDescription) -> dict[str, RecoveryPoint]:
-        """Return, by key, the recovery points besides the newest whose copies may be continued.
+        """Read the older recovery points from which this backup cycle may continue partitions, in
+        addition to the newest point. Returns them by key.
 
-        These are the point of a new full copy, and the last points of topics that were left out and
-        are now back.
+        These are the point of a recent `--full` backup, and the last points that contained topics
+        which were left out of the backup for a while and are now back.
         """
         base, decided = self.cycles.point, self.cycles.decided
         if base is None:
@@ -163,7 +172,12 @@ class BackupTarget:
     async def _audit(
         self, spans: Mapping[SourcePartition, OffsetSpan | None]
     ) -> dict[SourcePartition, int]:
-        """Return the lowest generation to continue, for partitions that have lost segments."""
+        """Check some of the stored segments, to find partitions for which the backup has lost
+        records that the source still has.
+
+        Returns, for each such partition, a generation (copy number) above that of its damaged copy.
+        Lower generations are not continued, so the partition is copied again.
+        """
         cycles, lowest = self.cycles, dict[SourcePartition, int]()
         if cycles.point is None:
             return lowest
@@ -184,15 +198,19 @@ class BackupTarget:
         return lowest
 
     async def held(self) -> Collection[str]:
-        """Return the names of the topics in the recovery point that this cycle builds on."""
+        """Return the names of the topics that the backup already has, according to its previous
+        recovery point."""
         base = self.cycles.point
         return [topic.name for topic in base.description.topics] if base else []
 
     async def _resumed(
         self, partition: SourcePartition, known: CopyPosition | None, span: OffsetSpan
     ) -> CopyPosition | None:
-        """Advance `known` over the segments that a writer has stored without publishing a recovery
-        point, for example before a crash."""
+        """Return the position from which to continue a partition's backup.
+
+        That is `known`, the last recorded position, advanced over any segments that were stored
+        afterwards without a recovery point, for example just before a crash.
+        """
         if (known and known.offset >= span.end) or span.start == span.end == 0:
             return known
         start = known.offset if known else span.start
@@ -241,7 +259,8 @@ class BackupTarget:
         positions: Mapping[SourcePartition, CopyPosition],
         faults: list[CopyFault],
     ) -> None:
-        """Store the users and the key-value store, and publish the cycle's recovery point."""
+        """Complete a backup cycle: store the SCRAM users and a snapshot of the key-value store, and
+        then write the new recovery point."""
         cycles, store = self.cycles, await self._store()
         self.store_failed = store.has_failed
         if store.omitted:
@@ -259,8 +278,9 @@ class BackupTarget:
 
 
 def _with_sane_time(position: CopyPosition, now_ms: int) -> CopyPosition:
-    """Reset a position's `since_ms` to 0 if it lies in the future, because it then cannot tell
-    which tombstones the copy has seen."""
+    """Return the position, with `since_ms` (when the partition's copy was last up to date) reset to
+    0 if it lies in the future. A time from a wrong clock cannot prove that the copy has missed no
+    tombstones."""
     is_wrong = position.since_ms > now_ms + history.CLOCK_ERROR_MS
     return position._replace(since_ms=0) if is_wrong else position
 

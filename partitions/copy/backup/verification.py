@@ -30,7 +30,8 @@ from partitions.copy.pace import CopyPace
 
 BATCH: Final = 1000
 _Copy = tuple[SourcePartition, int]
-"""Identifies one copy of a partition, as (partition, generation)."""
+"""Identifies one of a backup's copies of a partition, as (partition, generation). The generation is
+a number that rises whenever the partition is copied again from its start."""
 
 
 class Verified(NamedTuple):
@@ -180,7 +181,8 @@ def _joined(spans: Iterable[OffsetSpan]) -> list[OffsetSpan]:
 
 
 def _within(segments: Iterable[BackupSegment], spans: list[OffsetSpan]) -> Iterator[BackupSegment]:
-    """Yield the segments and gaps that overlap `spans`, which must be sorted and disjoint."""
+    """Yield the stored segments that overlap the offset ranges `spans`, and a placeholder without a
+    key for each missing part. `spans` must be sorted and disjoint."""
     number = 0
     for segment in cover(segments, spans[0].start, spans[-1].end):
         while spans[number].end <= segment.start:

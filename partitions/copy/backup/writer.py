@@ -32,8 +32,11 @@ async def cluster_id_of(client: Client) -> str:
 
 
 class BackupWriter(Copier):
-    """A `Copier` into a backup. It announces each cycle, and repeats a cycle that a prune or
-    another writer has invalidated."""
+    """Copies a cluster into a backup, in cycles that each end with a recovery point.
+
+    It announces each cycle to other processes, and repeats a cycle that a concurrent prune or
+    backup has invalidated.
+    """
 
     def __init__(
         self,
@@ -90,10 +93,12 @@ class BackupWriter(Copier):
         return await super()._cycle()
 
     async def _handed_over(self, done: CopyCycle) -> CopyCycle:
-        """Make the other writers continue from the finished full copy.
+        """After a `--full` backup, make other processes that write to the same backup continue from
+        its new copies of the partitions.
 
-        A full copy takes long, so they may have published newer points from the old copy meanwhile.
-        One more cycle then puts the full copy into the newest point.
+        A full backup takes long, so they may have published newer recovery points from the old
+        copies meanwhile. In that case one more cycle runs, so that the newest point uses the new
+        copies.
         """
         if not await self.target.cycles.hand_over():
             done = await self._published()

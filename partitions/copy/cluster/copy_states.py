@@ -31,7 +31,8 @@ class RestoreScope(NamedTuple):
     it."""
 
     point_ms: int
-    """This was the time of the newest recovery point when the restore began."""
+    """The time of the backup's newest recovery point at the moment when the restore was first
+    started. A resumed restore ignores later points."""
     until_ms: int | None = None
     all_records: bool = False
 
@@ -46,16 +47,19 @@ class CopyState(NamedTuple):
     stopped: str | None = None
     """The reason why the topic's mirroring has stopped, or None while it continues."""
     opening: str = ""
-    """A checksum of all restored topics' names. A restore sets it on its last topic when it only
-    has to open them to producers."""
+    """A checksum of the names of all topics of a restore, or empty. A restore sets it on its last
+    topic once all data is written, so that it can be resumed if it crashes while opening the topics
+    to producers."""
     stopped_by: CopyFaultKind | None = None
-    """The kind of fault that stopped the mirror. `decode` can only recognize OVERTAKEN in the
-    stored reason, and otherwise leaves None."""
+    """The kind of fault that stopped the topic's mirroring. Only the fault's message is stored, so
+    after `decode` this is either OVERTAKEN (the source deleted records before they were copied) or
+    None."""
 
 
 def encode(copy_state: CopyState) -> str:
-    """Return the value for the setting `import.source`. The reason for a stop is cut to one line of
-    limited length."""
+    """Serialize a copy state (the source from which a topic is mirrored or restored) as the value
+    of the topic setting `import.source`. If mirroring has stopped, the reason is included,
+    shortened to one line of limited length."""
     text = f"{copy_state.cluster_id}/{copy_state.topic_id}"
     if (scope := copy_state.restore) is not None:
         until = "" if scope.until_ms is None else f"{_UNTIL}{scope.until_ms}"
@@ -66,8 +70,9 @@ def encode(copy_state: CopyState) -> str:
 
 
 def decode(text: str) -> CopyState | None:
-    """Parse the value of `import.source`. Returns None if the topic is open to producers, or
-    another tool fills it."""
+    """Parse the topic setting `import.source`, which names the source from which a topic is being
+    mirrored or restored. Returns None if the text is empty, as it is for an ordinary topic, or if
+    another tool wrote it."""
     head, _, reason = text.partition(_STOPPED)
     source, is_restore, scope = head.partition(_RESTORE)
     cluster_id, slash, topic_id = source.rpartition("/")
@@ -88,14 +93,15 @@ def decode(text: str) -> CopyState | None:
 
 
 def text_in(entries: Entries) -> str:
-    """Return the value of `import.source` among a topic's settings. It is empty if the topic is
-    open to producers."""
+    """Return a topic's setting `import.source`, which names the source while a mirror or restore
+    fills the topic. The result is empty for an ordinary topic, which is open to producers."""
     entry = entries.get(imports.SOURCE)
     return "" if entry is None else entry.value or ""
 
 
 async def mirrored(client: Client) -> dict[str, CopyState]:
-    """Return the copy states of a cluster's mirrored topics, by name."""
+    """Find the topics of a cluster that a mirror is filling. Returns, by topic name, each one's
+    source cluster and topic, and the reason if its mirroring has stopped."""
     names = [topic.name for topic in (await latest_metadata(client)).topics if topic.name]
     settings = await client.retrying(lambda: described(client, ConfigOwnerType.TOPIC, names))
     copy_states = {name: decode(text_in(entries)) for name, entries in settings.items()}

@@ -24,10 +24,11 @@ Exported = Mapping[TopicPartition, bytes | ClientError]
 async def with_states(
     client: Client, topics: list[SourceTopic], before: Exported, ids: Collection[str]
 ) -> list[SourceTopic]:
-    """Return `topics`, with the exported states `before` attached to the delay topics among them.
+    """Return `topics`, with each delay topic's delivery state (which of its records are delivered
+    or cancelled) filled in from `before`.
 
-    The states must have been exported before the topics' end offsets were read. `ids` are the ids
-    of all topics in the cluster.
+    `before` must have been exported from the brokers before the topics' end offsets were read.
+    `ids` are the ids of all topics in the cluster.
     """
     known = {partition: data for partition, data in before.items() if isinstance(data, bytes)}
     busy = set()
@@ -60,8 +61,8 @@ async def with_states(
 
 
 async def write_states(client: Client, states: Mapping[TopicPartition, bytes]) -> None:
-    """Import into delay topics that are being filled which of their records are delivered or
-    cancelled. Raises CopyUnavailable."""
+    """Tell the brokers which records of each delay topic's partition are already delivered or
+    cancelled. A mirror or restore must still be filling these topics. Raises CopyUnavailable."""
     for topic_partition, error in (await delays.import_state(client, states)).items():
         if error is not None:
             raise CopyUnavailable(
@@ -73,10 +74,11 @@ async def write_states(client: Client, states: Mapping[TopicPartition, bytes]) -
 async def open_topics(
     client: Client, names: Iterable[str], targets: Mapping[str, str]
 ) -> list[str]:
-    """Open topics to producers, and bind the delay topics among them to their `targets`.
+    """Open mirrored or restored topics to producers, and let the delay topics among them start
+    delivering. `targets` maps each delay topic to the topic that receives its due records.
 
-    One request does both for a delay topic, so an interruption cannot leave it unbound. Returns a
-    warning for each delay topic that could not be bound.
+    One request opens a delay topic and sets its target, so an interruption cannot leave it without
+    one. Returns a warning for each delay topic whose target was refused.
     """
     names, unbound = list(names), []
     for name in filter(targets.__contains__, names):
@@ -127,13 +129,14 @@ def for_restore(
     is_cut: bool,
     differs: Callable[[str], None],
 ) -> list[SourceTopic]:
-    """Return the topics of a restore, with each delay topic pointed at the restored copy of its
-    target.
+    """Return the topics to restore, with each delay topic set to deliver its due records into the
+    restored copy of its target topic.
 
     - `new_names` maps the old name of every restored topic to its new one.
-    - `is_asked` means that the user allows delivery into topics that this restore does not bring.
-    - `keeps_target` means that the user has named the target.
-    - `redelivers` means that a delay topic without a saved state delivers all its records.
+    - `is_asked` means that the user allows delivery into topics that are not part of this restore.
+    - `keeps_target` means that the user has named the target topic, so it is not renamed.
+    - `redelivers` means that a delay topic delivers all its records again if the backup does not
+      say which were delivered.
     - `is_cut` means that the restored records end between two recovery points.
     - `differs` is called with each warning.
     """

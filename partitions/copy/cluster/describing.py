@@ -60,7 +60,8 @@ HIDDEN_GROUPS: Final = (
 HIDDEN_TOPICS: Final = (
     "topics may be hidden from this user, and those are not copied: a super user sees them all"
 )
-"""This warning and the two above appear in `ClusterDescription.omitted`."""
+"""NO_ACLS, HIDDEN_GROUPS and HIDDEN_TOPICS warn that the user's permissions may keep parts of the
+source from being copied. They appear in `ClusterDescription.omitted`."""
 _ANY_NAME: Final = "quorate-copy-any-name"
 """No ACL is expected to name this topic or group, so a request for it shows what the user may do by
 default."""
@@ -69,8 +70,9 @@ _ANY_VALUE: Final = 1
 _TOPIC_RESOURCE: Final = 2
 _SECRET: Final = "the secret setting"
 _NO_EXPORT: Final = "the cluster cannot export them"
-"""Backups store omissions only as sentences, and `cannot_be_exported` recognizes two kinds by these
-words. So they must not change."""
+"""These words and _SECRET occur in messages about things that a backup could not include. Backups
+store only the messages, and `cannot_be_exported` recognizes them by these words, so they must not
+change."""
 _DENIED: Final = (ErrorCode.CLUSTER_AUTHORIZATION_FAILED, ErrorCode.GROUP_AUTHORIZATION_FAILED)
 _ABSENT: Final = (ErrorCode.SECURITY_DISABLED, ErrorCode.UNSUPPORTED_VERSION)
 
@@ -141,8 +143,8 @@ async def describe_cluster(
 async def with_entries(
     client: Client, found: ClusterDescription, *, with_users: bool
 ) -> ClusterDescription:
-    """Return the cluster description with the settings, ACLs, quotas and users that the cluster
-    has now."""
+    """Read the cluster's current settings, ACLs, quotas and users, and return the description
+    `found` with these filled in."""
     omitted, unseen = list(found.omitted), []
 
     async def read(subject: CopySubject, what: str, work: Awaitable[T]) -> T | None:
@@ -369,8 +371,12 @@ def values_of(entries: Entries, source: ConfigSource) -> dict[str, str]:
 
 
 def _is_state(entry: wire.describe_configs.DescribeConfigsResourceResult) -> bool:
-    """Return whether a setting is read-only state in quorate. The flag alone is not enough, because
-    other vendors set it on ordinary defaults."""
+    """Return whether a topic setting is one of the read-only settings in which quorate keeps a
+    topic's state.
+
+    The response's `read_only` flag alone does not show that, because other vendors' brokers set it
+    on ordinary defaults.
+    """
     return entry.read_only and entry.name in TOPIC_CONFIGS and TOPIC_CONFIGS[entry.name].read_only
 
 

@@ -27,39 +27,49 @@ from partitions.errors import ErrorCode
 from partitions.records import Record, build_batch, iter_records, split_batches
 
 OFFSETS: Final = "offsets"
-"""This section maps a group and partition to the last offset that the group committed in the target
-itself (or -1), followed by the offsets that a mirror may have written."""
+"""The section of a mirror's journal for consumer group offsets. It maps a group and partition to
+the last offset that the group's own consumers committed in the target cluster (or -1), followed by
+the offsets that a mirror may have written."""
 COPIES: Final = "copies"
-"""This section maps a source topic's id to the id of its copy in the target."""
+"""The section of a mirror's journal that maps a source topic's id to the id of its copy in the
+target cluster."""
 PROMOTED: Final = "promoted"
-"""This section maps a source topic's id to the end offsets of its copy at the time of promotion."""
+"""The section of a mirror's journal that maps a source topic's id to the end offsets that its copy
+had when it was promoted (opened to producers)."""
 OPENED: Final = "opened"
-"""This section maps a copy's topic id to its name. Once such a topic is open to producers, it
-counts as promoted."""
+"""The section of a mirror's journal that lists, as topic id and name, the copies whose promotion
+has begun. Once such a topic is open to producers, it counts as promoted."""
 TOPIC_SETTINGS: Final = "topic settings"
-"""This section maps a source topic's id to the sets of settings that a mirror may have given its
-copy, each as JSON."""
+"""The section of a mirror's journal that maps a source topic's id to the sets of topic settings,
+each as JSON, that a mirror may have given its copy. Any other value was set by an operator."""
 DOUBTS: Final = "doubts"
-"""This section maps a copy's partition to the offset before which it may lack tombstones. The entry
-is removed when the keys have been compared."""
+"""The section of a mirror's journal for compacted partitions whose copy may have missed tombstones.
+It maps each to the offset before which they may be missing, until the copy's keys have been
+compared with the source's."""
 CURRENT: Final = "current"
-"""This section maps a compacted topic's partition to the time when its copy was last complete, and
-its end offset then."""
+"""The section of a mirror's journal that maps a compacted topic's partition to the time when its
+copy last caught up with the source, and to its end offset then."""
 PURGED: Final = "purged"
-"""This section maps a source topic's id to the notice about the first time that it purged records
-before they were copied."""
+"""The section of a mirror's journal that maps a source topic's id to a notice for the user. The
+notice describes the first time that the source deleted records which all groups had read, but which
+were not copied yet."""
 DELAY_TOPICS: Final = "rooms"  # the stored spelling
-"""This section maps a source delay topic's id to an empty list once its copy has received a
-delivery state, or else to STATELESS."""
+"""The section of a mirror's journal that says, by a source delay topic's id, whether its copy
+knows which records were already delivered. The value is an empty list if so, and otherwise has
+STATELESS."""
 STATELESS: Final = "stateless"
-"""This journal value means that the source runs a release that cannot export the state of delay
-topics."""
+"""A mirror's journal has this value for a delay topic if the source cluster runs a release that
+cannot export which of the topic's records were already delivered."""
 SELECTIONS: Final = "selections"
-"""This section maps the JSON of a mirror run's `--topic` patterns to its `--exclude` patterns."""
+"""The section of a mirror's journal that records which topics mirrors were started for. It maps the
+JSON of a command's `--topic` patterns to its `--exclude` patterns."""
 INHERITED: Final = "inherited"
-"""This section lists the subjects (such as ACLs) that a mirror of an earlier release copied without
-a journal, until their entries are recorded as the mirror's. The empty key stays, so that this
-migration happens only once."""
+"""The section of a mirror's journal that tracks the upgrade from a release which kept no journal.
+
+It lists the kinds of items (such as ACLs) that the old mirror has copied, until the items of that
+kind are recorded as written by a mirror. An empty key stays for good, so that this migration
+happens only once.
+"""
 
 DENIED: Final = (
     f"this user lacks CREATE, READ or WRITE on the topic {JOURNAL}, so ACLs, quotas and resets of "
@@ -77,10 +87,12 @@ _SETTINGS: Final = {
 
 
 class MirrorJournal:
-    """Reads and writes the journal of what mirrors have written to a target cluster, for one source
-    cluster.
+    """Reads and writes the *journal*, a compacted topic in a mirror's target cluster that records
+    what mirrors have written there. An instance uses the records for one source cluster.
 
-    Besides the sections named in this module, each `CopySubject` of `entries` has a section.
+    The journal is divided into named sections of keys and values. The module's constants name some,
+    and settings, group settings, ACLs, quotas and users each have one more, named by their
+    `CopySubject`.
     """
 
     def __init__(self, client: Client) -> None:
@@ -100,11 +112,13 @@ class MirrorJournal:
         return self._topic_id is not None
 
     def section(self, name: str) -> Mapping[str, list[str]]:
-        """Return the values of a section, by key."""
+        """Return the keys and values that the mirror's journal has in the section `name`, for the
+        source cluster that was passed to `load`."""
         return self._sections.setdefault((self._cluster_id, name), {})
 
     def of_all_sources(self, name: str) -> list[tuple[str, list[str]]]:
-        """Return the keys and values of a section, whichever cluster was mirrored."""
+        """Return the keys and values that the mirror's journal has in the section `name`, for all
+        source clusters that were ever mirrored into this cluster."""
         return [
             each for key, own in self._sections.items() if key[1] == name for each in own.items()
         ]

@@ -57,14 +57,14 @@ class RegistryHistory:
             self.ever.setdefault(_id(version.schema), {})[subject_version] = version
 
     def is_within(self, state: RegistryState) -> bool:
-        """Return whether the registry `state` has every schema of this history, under the same
-        id."""
+        """Return whether another schema registry, `state`, has every schema that this one ever had,
+        under the same id."""
         every = (each.schema for own in self.ever.values() for each in own.values())
         return all((there := _find(state, each)) and is_same(there, each) for each in every)
 
     def clashes_with(self, state: RegistryState) -> bool:
-        """Return whether the registry `state` uses any id of this history for a different
-        schema."""
+        """Return whether another schema registry, `state`, has a different schema under any id that
+        this one ever used."""
         every = (each.schema for own in self.ever.values() for each in own.values())
         return any((there := _find(state, each)) and not is_same(there, each) for each in every)
 
@@ -100,7 +100,8 @@ class RegistryHistory:
         )
 
     def for_all(self) -> Additions:
-        """Return the registry's whole final state, as additions for another registry."""
+        """Return all subject versions, compatibility settings, modes and reserved ids that this
+        schema registry has now, in the form in which a restore adds them to another registry."""
         state = self.state
         return Additions(
             versions=[each for own in state.subjects.values() for each in own.values()],
@@ -171,15 +172,20 @@ class Additions:
     new schema."""
 
     def update(self, other: Additions) -> None:
-        """Merge the additions of `other` into these."""
+        """Add the subject versions, compatibility settings, modes and reserved ids of `other` to
+        those that are to be written to the schema registry."""
         self.versions += other.versions
         self.configs |= other.configs
         self.modes |= other.modes
         self.max_ids |= other.max_ids
 
     def check(self, state: RegistryState) -> None:
-        """Raise CopyRefused if the registry `state` has a different schema under one of the ids or
-        referenced versions, because records would be decoded wrongly."""
+        """Check that the schemas to restore do not clash with the target's schema registry,
+        `state`.
+
+        Raises CopyRefused if the registry has a different schema under one of their ids, or under a
+        subject version that they reference, because records would be decoded wrongly.
+        """
         referred = {
             subject_version for each in self.versions for subject_version in each.schema.targets()
         }
@@ -201,8 +207,9 @@ class Additions:
                     )
 
     def differences(self, state: RegistryState) -> Iterator[str]:
-        """Yield a message for each of these additions that the registry `state` still does not
-        serve after they were written."""
+        """Verify a restore of schemas: yield a message for each subject version, compatibility
+        setting or mode that was to be added, but that the target's registry, `state`, does not
+        serve."""
         taken = self._diverged_subjects(state)  # `lacking` has named these.
         for each in self.versions:
             what = f"version {each.number} of subject {each.subject}"
@@ -230,8 +237,9 @@ class Additions:
         }
 
     def lacking(self, state: RegistryState, differs: Callable[[str], None]) -> Iterator[Record]:
-        """Yield the records that add to the registry `state` what it lacks. Raises CopyRefused on a
-        clash of schema ids."""
+        """Yield the records to append to the target registry's topic, so that it gets the schemas,
+        compatibility settings and modes that its current `state` lacks. Raises CopyRefused if it
+        uses one of the ids for another schema."""
         self.check(state)
         versions = list(self._lacking_versions(state, differs))
         yield from versions
@@ -298,8 +306,9 @@ async def read_registry(client: Client, name: str = topic.DEFAULT) -> RegistrySt
 async def add(
     client: Client, additions: Additions, differs: Callable[[str], None], name: str = topic.DEFAULT
 ) -> None:
-    """Write the additions that a cluster's schema registry lacks, creating its topic if necessary.
-    Raises CopyError."""
+    """Write to a cluster's schema registry those schemas, compatibility settings and modes of
+    `additions` that it lacks. The registry's topic `name` is created if necessary. Raises
+    CopyError."""
     own = Client(client.network, client.routes.in_turn(), retry=writer.RETRY)
     try:
         with closing(own):

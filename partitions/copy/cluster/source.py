@@ -87,8 +87,9 @@ class ClusterSource:
         self._finder = RegistryFinder(client)
         self._sees_all_groups = False
         self._checked: dict[SourcePartition, tuple[ClientConnection, int, int]] = {}
-        """Maps a partition to the leader connection on which its copy was verified, with that
-        copy's generation and end offset."""
+        """Remembers for which partitions the source was verified to still have the copied records.
+        The result only holds for one connection to the leader, so each entry has that connection,
+        the copy's generation (number) and its end offset."""
 
     async def describe(self) -> ClusterDescription:
         """Describe the cluster's current topics, groups, settings, ACLs, quotas and users."""
@@ -297,8 +298,9 @@ class ClusterSource:
     async def check(
         self, positions: Mapping[SourcePartition, CopyPosition], read_back: ReadBack
     ) -> dict[SourcePartition, CopyPosition | CopyFaultCause]:
-        """Verify that the source still has the log that each copy ends with, unless that is known
-        for the current connection to its leader."""
+        """Check that the source cluster has not lost or replaced the last records that were copied
+        from each partition. A partition is skipped if that was already checked on the current
+        connection to its leader."""
         partitions = {self._partition(p): p for p, at in positions.items() if at.first < at.offset}
 
         async def connect(
@@ -364,10 +366,11 @@ class ClusterSource:
         at: CopyPosition,
         read_back: ReadBack,
     ) -> CopyPosition | CopyFaultCause:
-        """Return the position if the source continues the copy, and otherwise the fault.
+        """Check that a partition in the source still has the records that were copied, up to the
+        position `at`. Returns the position if so, and otherwise the fault.
 
-        If the source still has the copy's last batch unchanged, that is proof enough. Otherwise the
-        records are compared.
+        If the source still has the last copied batch unchanged, that is proof enough. Otherwise
+        single records are compared.
         """
         partition = self._partition(topic_partition)
         fetched = await self._fetch_one(leader, topic_partition, at.offset - 1, 1)

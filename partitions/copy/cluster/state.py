@@ -100,8 +100,8 @@ class StateWriter:
         self._written: dict[CopySubject, Mapping[str, ClusterEntry[object]]] = {}
 
     def forget(self) -> None:
-        """Clear the cache of written entries, so that the target is read again even if the source
-        has not changed."""
+        """Forget which settings, ACLs, quotas and users were last written to the target cluster.
+        The next write then reads the target again, even if the source has not changed."""
         self._written = {}
 
     async def attempt(self, what: str, work: Awaitable[None]) -> None:
@@ -124,8 +124,9 @@ class StateWriter:
         read: Callable[[], Awaitable[Mapping[str, ClusterEntry[T]]]],
         write: Callable[[list[ClusterEntry[T]], list[ClusterEntry[T]]], Awaitable[None]],
     ) -> None:
-        """Make the target's entries of one subject follow `wanted`. The module's docstring has an
-        example.
+        """Add, change and remove the target cluster's entries of one kind, such as ACLs or quotas,
+        so that they match the source's entries `wanted`. Values that no mirror has written are left
+        alone. The module's docstring has an example.
 
         `read` returns the target's current entries. `write` takes the entries to set, and those to
         remove.
@@ -197,8 +198,9 @@ class StateWriter:
         keys: list[str],
         present: Mapping[str, ClusterEntry[T]],
     ) -> set[str]:
-        """Return the `keys` that must not follow the source because the target depends on them, and
-        report each."""
+        """Return those `keys` of settings, ACLs, quotas or users that a mirror must not change or
+        remove, for example because the target's clients depend on them. Each is reported as a
+        difference from the source."""
         if not keys or self._in_use is None or self._journal is None:
             return set()
         in_use, in_source = (
@@ -217,10 +219,11 @@ class StateWriter:
     # --- settings
 
     async def cluster_settings(self, source: ClusterDescription, *, has_others: bool) -> None:
-        """Write the source's cluster-wide dynamic settings.
+        """Copy the source's cluster-wide dynamic broker settings to the target cluster.
 
-        `has_others` means that the target has topics of its own. A new default would change them,
-        so it is only added if the user has named it.
+        `has_others` means that the target has topics that are not part of this copy. A new
+        cluster-wide default would affect them too, so it is only added if the user has named it
+        with `--with-setting`.
         """
 
         async def read() -> dict[str, Setting]:

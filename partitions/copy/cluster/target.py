@@ -80,11 +80,14 @@ class ClusterTarget:
         restore: RestoreScope | None = None,
         in_use: Callable[[ClusterDescription, CopySubject], Awaitable[InUse]] | None = None,
     ) -> None:
-        """Write to the cluster behind `client`.
+        """Prepare to mirror or restore into the cluster that `client` is connected to.
 
-        With a `journal`, entries that a mirror has written follow the source, unless they are
-        `in_use`. `acting` names the settings that are copied despite their side effects. `restore`
-        becomes part of the copy states, so that different restores of one topic are told apart.
+        - `journal` is a mirror's record of what it has written. With it, those settings, ACLs,
+          quotas and users follow changes in the source, unless `in_use` says that the target's
+          clients depend on them.
+        - `acting` names the settings that are copied although they have side effects.
+        - `restore` has a restore's arguments. They are stored in each topic's setting
+          `import.source`, so that different restores of one topic are told apart.
         """
         self.differences: dict[str, None] = {}
         """An ordered set with a message for each way in which the target differs from the
@@ -99,7 +102,8 @@ class ClusterTarget:
         self._groups = GroupWriter(client, self.state)
         self._recheck_s = 0.0
         self._topics: dict[str, SourceTopic] = {}
-        """The topics that are being filled, keyed by their id in the source."""
+        """The source topics that are currently being copied into this cluster, keyed by their id in
+        the source."""
         self._ids: dict[str, bytes] = {}
         """Maps a topic's id in the source to the id of its copy in the target."""
         self._delay_topics: set[str] = set()
@@ -112,13 +116,14 @@ class ClusterTarget:
         self.differences[text] = None
 
     def copy_state(self, source: ClusterDescription, topic: SourceTopic) -> CopyState:
-        """Return the copy state that marks a topic in the target as this copier's copy of
-        `topic`."""
+        """Return the marker for the copy of `topic`, which is stored in its setting
+        `import.source`. It names the source cluster and topic, and for a restore also the restore's
+        arguments."""
         return CopyState(source.cluster_id, topic.id, self._restore)
 
     async def open(self, names: Collection[str]) -> None:
-        """Finish filling these topics, so that producers may write to them and delay topics
-        deliver."""
+        """End the copying into these topics, and open them to producers. Delay topics among them
+        start delivering their due records."""
         targets = {
             t.name: t.delay_target
             for t in self._topics.values()
@@ -171,10 +176,11 @@ class ClusterTarget:
     async def begin(
         self, source: ClusterDescription, positions: dict[SourcePartition, CopyPosition]
     ) -> dict[str, CopyFaultCause]:
-        """Write the cluster's settings, create or update the topics, and fill in `positions` from
-        their end offsets.
+        """Prepare the target cluster for a round of copying: write the cluster-wide settings,
+        create or update the topics, and set `positions` from the end offsets that they already
+        have.
 
-        Returns, by source topic id, why a topic cannot be written.
+        Returns, by source topic id, the reason for each topic that cannot be written.
         """
         await imports.require(self._client)
         present = await self.existing()
@@ -206,8 +212,9 @@ class ClusterTarget:
         return refused
 
     def _is_other(self, source: ClusterDescription, entries: describing.Entries) -> bool:
-        """Return whether the topic with these settings is open to producers, or is being filled by
-        another copy."""
+        """Return whether the target's topic with the settings `entries` is not part of this mirror
+        or restore: it is an ordinary topic, or is being filled from another source or by another
+        restore."""
         copy_state = copy_states.decode(copy_states.text_in(entries))
         return not copy_state or (copy_state.cluster_id, copy_state.restore) != (
             source.cluster_id,
@@ -215,8 +222,12 @@ class ClusterTarget:
         )
 
     async def held(self) -> Collection[str]:
-        """Return no topics. A restore has only one cycle, so no topic can vanish from its
-        source."""
+        """Return the topics that earlier rounds of copying have written, of which a restore has
+        none.
+
+        The copier uses them to notice topics that vanish from the source. A restore copies in a
+        single round, so that cannot happen.
+        """
         return ()
 
     async def defaults(self) -> tuple[dict[str, str], int]:
@@ -292,8 +303,8 @@ class ClusterTarget:
         return None
 
     async def _creating(self, topic: SourceTopic, given: Mapping[str, str]) -> None:
-        """A hook that runs before a copy is created with these settings. A mirror records them in
-        its journal."""
+        """Do nothing. This hook runs just before a topic's copy is created with the settings
+        `given`, and a mirror overrides it to record that it wrote these settings."""
 
     async def _adopt(
         self,
@@ -303,7 +314,8 @@ class ClusterTarget:
         defaults: Mapping[str, str],
         positions: dict[SourcePartition, CopyPosition],
     ) -> None:
-        """Give a copy the partitions and settings that its source has now."""
+        """Update an existing topic in the target cluster, so that it has the number of partitions
+        and the settings that the source's `topic` has now."""
         if self._ids.get(topic.id) != listed.topic_id:  # a copy that was deleted begins again
             self._ids[topic.id] = listed.topic_id
             for partition, _ in topic.spans():
@@ -331,8 +343,12 @@ class ClusterTarget:
     async def _change_settings(
         self, topic: SourceTopic, own: Mapping[str, str], changes: Mapping[str, str | None]
     ) -> None:
-        """Apply `changes`, which turn the copy's `own` settings into the source's. A mirror
-        overrides this to spare an operator's settings."""
+        """Apply `changes` to the settings of a topic's copy, whose current values are `own`. None
+        removes a setting.
+
+        A mirror overrides this, so that it does not overwrite settings that an operator has changed
+        in the target.
+        """
         if changes:
             await self._alter(topic, changes)
 
@@ -345,9 +361,11 @@ class ClusterTarget:
         return self.state.refusals == refusals
 
     async def _recheck(self, positions: dict[SourcePartition, CopyPosition]) -> None:
-        """Drop the caches, and the positions that no longer match the target's end offsets.
+        """Discard what is cached about the target cluster, and remove each entry of `positions`
+        that no longer matches its partition's end offset there.
 
-        Others may have changed the target, and a forced recovery may have lost records there.
+        Others may have changed the target, and a forced recovery of a partition may have lost
+        records there.
         """
         self.state.forget()
         self._groups.forget()
@@ -361,8 +379,8 @@ class ClusterTarget:
         self._recheck_s = self._client.network.now_s() + RECHECK_S
 
     async def _find(self, positions: dict[SourcePartition, CopyPosition]) -> None:
-        """Add the missing `positions`, by sending an empty import, whose response has the
-        partition's end offset."""
+        """Add to `positions` the partitions that it lacks and that the target cluster already has
+        records of. Their end offsets come from the responses to import requests without batches."""
         partitions = [p for t in self._topics.values() for p, _ in t.spans() if p not in positions]
         for some in pages(partitions, 1000):
             ends = results(await self._append(dict.fromkeys(some, imports.ImportPiece(0, b"", 0))))
@@ -385,8 +403,12 @@ class ClusterTarget:
     async def _append(
         self, pieces: Mapping[SourcePartition, imports.ImportPiece]
     ) -> dict[SourcePartition, imports.Filled | ClientError]:
-        """Import the pieces, and retry those whose topic or partition is too new for its broker to
-        know."""
+        """Send each partition's batches to the target cluster in an import request, which stores
+        them at their original offsets. Returns each partition's result or error.
+
+        A partition is retried until the timeout if it is so new that its broker does not know it
+        yet.
+        """
         network, found = self._client.network, dict[SourcePartition, imports.Filled | ClientError]()
         deadline_s = network.now_s() + self._client.timeout_s
         while True:
@@ -472,8 +494,9 @@ class ClusterTarget:
         positions: Mapping[SourcePartition, CopyPosition],
         faults: list[CopyFault],
     ) -> None:
-        """Complete a cycle: write delay states, log start offsets, groups, users, quotas and
-        ACLs."""
+        """Complete a round of copying by writing everything other than records to the target
+        cluster: the delivery state of delay topics, log start offsets, group settings and offsets,
+        users, quotas and ACLs."""
         stopped = {fault.topic for fault in faults if fault.kind is not CopyFaultKind.UNAVAILABLE}
         self._topics = {id: each for id, each in self._topics.items() if each.name not in stopped}
         await self._write_delay_topics(
@@ -497,8 +520,9 @@ class ClusterTarget:
     async def _write_delay_topics(
         self, topics: list[SourceTopic], positions: Mapping[SourcePartition, CopyPosition]
     ) -> None:
-        """Import the changed states of delay topics. If a backup has no state for one, all its
-        records count as delivered."""
+        """Tell the target cluster which records of the delay topics are already delivered or
+        cancelled, where that has changed. If a backup lacks this information for a topic, all its
+        records are marked as delivered."""
         states = {}
         for topic in topics:
             for topic_partition in [
