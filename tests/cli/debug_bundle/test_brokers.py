@@ -171,7 +171,7 @@ def test_an_error_that_only_another_release_knows_is_a_row() -> None:
 def test_an_admin_port_that_is_none_or_never_ends_is_missing() -> None:
     with server(b"\0\0garbage") as address:
         assert {page.why for page in metrics.scrape([address], 10, None)} == {
-            "the port does not respond in http"
+            "the response from this port is not http"
         }
     with server(b"HTTP/1.1 200 OK\r\n\r\n", pause=threading.Event()) as address:
         pages = list(metrics.scrape([address], 0.2, None))

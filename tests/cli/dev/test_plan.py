@@ -305,7 +305,7 @@ def test_a_port_that_is_too_high_is_refused_with_the_highest(tmp_path: Path, por
 
 def test_no_free_ports(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(free_ports, "ATTEMPTS_MAX", 0)
-    with pytest.raises(Failed, match="no 3 free ports") as refused:
+    with pytest.raises(Failed, match="could not find 3 free ports") as refused:
         plans.create(tmp_path, 1, 0)
     assert exit_code(refused.value) == ExitCode.PRECONDITION
 

@@ -91,7 +91,7 @@ OF_NO_DEFINITION = {
         ("super.users", "admin", "User:NAME"),
         ("ssl.keystore.type", "PKCS12", "openssl pkcs12"),
         ("ssl.engine.factory.class", "org.x.Factory", "classes of Java"),
-        ("sasl.enabled.mechanisms", "MAGIC", "none of PLAIN"),
+        ("sasl.enabled.mechanisms", "MAGIC", "is not one of PLAIN"),
         ("sasl.oauthbearer.jwt.validator.class", "org.x.Validator", "Java"),
         ("default.replication.factor", "9", "from 1 to 7"),
         ("create.topic.policy.class.name", "org.x.Policy", "Java"),
