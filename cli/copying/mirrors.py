@@ -93,8 +93,11 @@ async def follow(
         told: dict[str, float] = {}
 
         def tell(done: CopyCycle | ClientError | CopyError) -> None:
-            """Report a cycle's result. A lasting notice is shown only once, even if it only recurs
-            at each recheck of the target."""
+            """Report the result of one round of mirroring, or its error, to the user.
+
+            A notice that keeps recurring is shown only once. That includes notices that only come
+            up at the mirror's periodic check of the target cluster (every RECHECK_S seconds).
+            """
             notices = [f"trying again: {done}"]
             if isinstance(done, CopyCycle):
                 on_cycle(_document(done))
@@ -155,10 +158,11 @@ def _document(done: CopyCycle) -> Document:
 
 
 async def compare(pair: Pair) -> tuple[MirrorStatus, list[str]]:
-    """Return the mirror's status, and its differences other than lag.
+    """Compare a mirror's target cluster with its source. Returns the status, and a message for each
+    difference other than lag.
 
-    If there are any, it compares again after a pause, because a running mirror may be about to copy
-    what is new.
+    If there are such differences, the clusters are compared again after a pause, because a running
+    mirror may be about to copy what is new.
     """
     with pair.clients() as (source, target):
         found = await status(target, source, pair.wanted)
@@ -171,8 +175,12 @@ async def compare(pair: Pair) -> tuple[MirrorStatus, list[str]]:
 async def promote(
     pair: Pair, *, wait_s: float, force: bool, dry_run: bool, redelivers: bool = False
 ) -> PromotionOutcome:
-    """Promote the selected mirrored topics, as `Promotion.run` describes, and print what it waits
-    for meanwhile."""
+    """End the mirroring of the selected topics and open them to producers, printing meanwhile what
+    is being waited for.
+
+    It waits up to `wait_s` for the copy to equal the source. `force` opens the topics even if it
+    does not, and `dry_run` only compares.
+    """
     with pair.clients() as (source, target):
         promotion = Promotion(source, target, pair.wanted, redelivers=redelivers)
         progress = running.tell_progress(

@@ -40,8 +40,9 @@ BACKUP_INPUTS: Final = InputNames(
     "set (profiles are not read)",
     machine="machine",
 )
-"""Error messages of `quorate backup` name these options and variables, where a broker's would name
-its settings."""
+"""The command-line options and environment variables that error messages about the object store
+tell a user of `quorate backup` to check. In a broker, the same messages name broker settings
+instead."""
 
 
 class BackupLocation(NamedTuple):

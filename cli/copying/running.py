@@ -66,8 +66,9 @@ def client_of(target: Target, settings_option: str = "--client-config") -> Itera
 
 
 async def beside(work: Coroutine[Any, Any, T], *others: Coroutine[Any, Any, object]) -> T:
-    """Run `work` and return its result, while `others` run concurrently until it finishes. An
-    exception is raised without an ExceptionGroup around it."""
+    """Await `work` and return its result. The coroutines `others` run concurrently, and are
+    cancelled when `work` finishes. If any of them fails, its exception is raised directly, not
+    inside an ExceptionGroup."""
     results: list[T] = []
 
     async def main() -> None:

@@ -10,13 +10,14 @@ from typing import IO, Final
 from partitions.copy.model import CopyUnavailable
 
 MEMORY_BYTES = 4 * 1024 * 1024
-"""Listings stay in memory up to this size, and only further blocks go to a file."""
+"""The compressed listings of a backup's objects stay in memory up to this many bytes. Only what
+exceeds that is written to a temporary file."""
 _LENGTH_BYTES: Final = 4
 
 
 class ScratchFile:
-    """Implements `Scratch` with an unnamed temporary file, so that a killed command leaves nothing
-    behind."""
+    """Stores blocks of a backup's long object listings in a temporary file, to save memory. The
+    file has no name, so a killed command leaves nothing behind."""
 
     def __init__(self) -> None:
         self._file: IO[bytes] | None = None

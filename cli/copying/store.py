@@ -159,7 +159,8 @@ class BrokersStore:
         await self._required(work)
 
     async def enable_auth(self, data: bytes, differs: Callable[[str], None]) -> None:
-        """Turn on authentication if the snapshot has it on. Raises Failed."""
+        """Turn on authentication in the cluster's key-value store, if it was on in the backup's
+        snapshot `data`. Raises Failed."""
         saved = read_snapshot(data)
 
         async def work(store: RemoteStore) -> bool:

@@ -61,8 +61,8 @@ if TYPE_CHECKING:
 
 PARTS_AT_ONCE = 2
 RETRIES = 4
-"""The library retries a request this many times. With their backoff, the retries take up to 3 s, so
-that a check of the store gets the real error rather than a timeout."""
+"""The library obstore retries a failed request this many times. With backoff that takes at most 3
+s, so a check of the object store's availability reports the real error instead of timing out."""
 SMALL_BYTES = 16 * 1024
 """An upload of up to this size is sent at once on any network, so it is not watched for stalls."""
 PROGRESS_BYTES = 256 * 1024
@@ -368,8 +368,8 @@ def _connect(
     silence: timedelta,
     checksum: str = "",
 ) -> Store:
-    """Create an obstore client, without sending a request. It retries an attempt that gets no
-    response for the time `silence`."""
+    """Create a client of the library obstore for S3, GCS or Azure, without sending a request. The
+    client retries a request if it has received nothing for the duration `silence`."""
     client: ClientConfig = {
         "allow_http": endpoint.startswith("http://"),
         "timeout": timeout,

@@ -40,8 +40,9 @@ ABANDONED_S = 3600
 _DENIED = (errno.EACCES, errno.EPERM, errno.EROFS, errno.ENOTDIR)
 _ATTEMPTS = 5
 TICK_S, COARSE_TICK_S = 0.02, 2.0
-"""Two changes within this time may give a directory the same timestamps. The second value is for
-file systems that store whole seconds."""
+"""File timestamps are coarse: two changes of a directory within TICK_S seconds may leave it with
+the same modification time. COARSE_TICK_S applies instead on file systems that store whole
+seconds."""
 _SCANS_MAX = 16
 
 
@@ -50,10 +51,11 @@ class _Scan(NamedTuple):
 
     version: tuple[int, int, int]
     since_s: float
-    """The monotonic time at which this version of the directory was first seen."""
+    """The monotonic time at which the directory was first seen with the inode number and timestamps
+    in `version`."""
     names: Sequence[str] | None
-    """The sorted names, or None while the version is so recent that a further change might not
-    alter the directory's timestamps."""
+    """The directory's cached file names, sorted. It is None while the directory has changed so
+    recently that a further change might not alter its timestamps, and so would go unnoticed."""
 
 
 class Folder:

@@ -25,16 +25,18 @@ PAGE_OBJECTS_MAX = 1000
 """A page of a listing has at most this many objects, and a deletion at most this many keys. Both
 are S3's limits."""
 PART_BYTES = 8 * 1024 * 1024
-"""Content is read in parts of this size. S3 takes up to 10,000 parts, of at least 5 MiB."""
+"""An upload's content is read in parts of this size. S3 allows up to 10,000 parts in a multipart
+upload, of at least 5 MiB each."""
 GET_BYTES_MAX = 256 * 1024 * 1024
 KEY_CHARACTERS_MAX = 768
-"""S3 and GCS allow 1,024 bytes, together with the path of the URL."""
+"""An object's key may have at most this many characters. S3 and GCS allow 1,024 bytes, which must
+also hold the path of the store's URL in front of the key."""
 _PART = re.compile(r"[A-Za-z0-9._=+-]{1,255}")
 
 
 def is_key(key: str) -> bool:
-    """Return whether all supported stores accept the string as a key or a folder's name without
-    escaping."""
+    """Return whether the string is valid as an object's key or a folder's name, which means that
+    all supported object stores accept it without escaping."""
     return len(key) <= KEY_CHARACTERS_MAX and all(
         _PART.fullmatch(part) and part not in (".", "..") for part in key.split("/")
     )
@@ -170,8 +172,9 @@ class ObjectStore(Protocol):
 
 
 class DeferredUpload:
-    """An `ObjectUpload` that only starts when `begin` is called, after some check, and that can be
-    cancelled before then."""
+    """A handle for an upload that is requested now, but only sent to the object store when `begin`
+    is called. That lets the caller check something first. It can be cancelled before or after it
+    has begun."""
 
     def __init__(self, key: str, content: Content, done: Done) -> None:
         self._request = key, content, done
@@ -179,7 +182,8 @@ class DeferredUpload:
         self._begun: ObjectUpload | None = None
 
     def begin(self, store: ObjectStore) -> None:
-        """Start the upload to `store`, or fail its callback if it was cancelled while it waited."""
+        """Start the deferred upload to `store`. If it was cancelled meanwhile, call its completion
+        callback with an error instead."""
         key, content, done = self._request
         if self._is_cancelled:
             done(ObjectStoreUnavailable("the upload was cancelled"))

@@ -50,8 +50,8 @@ COPIERS, REMOVERS, OTHERS = 12, 4, 8
 QUEUED_MAX = 20_000
 """At most this many requests wait in one thread pool. Further ones fail at once."""
 COPY_TIMEOUTS = 20
-"""A copy's timeout is this multiple of the normal one, because a store sends nothing until it has
-copied a whole segment."""
+"""A request to copy an object within the store gets this multiple of the normal timeout. The store
+sends nothing until it has copied the whole object, which may be a large log segment."""
 
 
 class _Pool:
@@ -180,8 +180,9 @@ class _Request(Generic[Result]):
 
 
 class ObjectStoreThreads:
-    """Holds a process's thread pools for object stores. Create it on the event loop. Threads start
-    on demand."""
+    """Holds the thread pools in which a process runs its blocking requests to object stores, one
+    pool for each kind of request. Create it on the event loop's thread. Worker threads start on
+    demand."""
 
     def __init__(self, *, sync: bool = True) -> None:
         """Create the pools. If `sync` is False, `file://` stores do not sync their files."""
@@ -253,8 +254,9 @@ class ThreadedObjectStore:
         self._connected: ObjectStoreBackend | None = None
 
     def put(self, key: str, content: Content, done: Done) -> ObjectUpload:
-        """Start an upload. Objects of one part have their own thread pool, so that they do not wait
-        behind whole segments."""
+        """Start uploading an object, and call `done` with the result. Objects of at most
+        PART_BYTES have their own thread pool, so that they do not wait behind uploads of whole
+        log segments."""
         threads = self._threads
         pool = threads.writers if content.size > PART_BYTES else threads.small_writers
         request = _Request[None](self._reactor, pool, self._limit_us, done)
@@ -300,8 +302,12 @@ class ThreadedObjectStore:
         _Request[Result](self._reactor, self._threads.others, self._limit_us, done).start(work)
 
     def _for(self, *keys: str) -> ObjectStoreBackend:
-        """Validate the keys, so that none escapes the cluster's URL, and return the backend. It
-        runs in a worker thread."""
+        """Return the blocking client of the object store, creating it on first use. It runs in a
+        worker thread.
+
+        Raises ObjectStoreDenied if one of `keys` is invalid, so that no request can reach objects
+        outside the store's URL.
+        """
         for key in keys:
             if not is_key(key):
                 raise ObjectStoreDenied(f"{key[:80]!r} is not the key of an object")

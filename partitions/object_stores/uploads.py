@@ -74,8 +74,9 @@ def send_watched(
 def _is_sending(
     before: dict[str, TcpCounts], now: dict[str, TcpCounts], ports: Collection[int]
 ) -> bool:
-    """Return whether a connection to one of the ports has sent bytes without receiving any. One
-    that got a response is serving other requests."""
+    """Return whether an upload seems to make progress: between two readings of the TCP counters, a
+    connection to one of `ports` has sent bytes and received none. A connection that has received a
+    response is taken to serve other requests."""
     return any(
         counts.sent > before[name].sent and counts.received == before[name].received
         for name, counts in now.items()

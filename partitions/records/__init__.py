@@ -7,11 +7,11 @@ per record. Single records are only read where the protocol requires it (`iter_r
 and then with a limit on the decompressed size.
 
 All input is untrusted. Every error is a KafkaError whose code goes to the client, and whose text
-names the field. Message sets of magic 0 and 1 are refused. Returned views are not copies, so they
-keep their buffer alive. Timestamps are milliseconds since 1970.
+names the field. Message sets of magic 0 and 1 are refused. Returned memoryviews are not copies, so
+they keep their buffer alive. Timestamps are milliseconds since 1970.
 
     header         the layout of a batch's header (start reading here)
-    validation     checks and stamps a produced batch
+    validation     checks a produced batch, and writes its offset and leader epoch
     record, batch  encode and decode single records, and whole batches
     compression    the codecs
     control        transaction markers

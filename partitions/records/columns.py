@@ -59,7 +59,8 @@ def read_columns(
 
 
 def _read(columns: Columns, count: int) -> int:
-    """Read `count` records; returns the position after them."""
+    """Parse `count` records from `columns.data`, and append each one's key, value position and end
+    position to the lists in `columns`. Returns the byte position after the last record."""
     data, keys, values, ends = columns
     add_key, add_value, add_end = keys.append, values.append, ends.append
     end = 0

@@ -23,7 +23,8 @@ _GZIP_MEMBERS_MAX = 16
 _FIRST_GUESS_RATIO = 8
 _GUESS_BYTES_MIN = 16 * 1024
 _SNAPPY_RATIO_MAX = 32
-"""A snappy copy element of three bytes yields at most 64 (format description, section 2.2)."""
+"""A snappy block that claims to expand by more than this factor is rejected as corrupt. In valid
+data, three bytes yield at most 64 (snappy's format description, section 2.2)."""
 
 _LZ4_MAGIC = b"\x04\x22\x4d\x18"
 _LZ4_INDEPENDENT_BLOCKS = 0x20

@@ -14,8 +14,12 @@ refuse."""
 REJECTED: Final = "Offset rejected by client"
 EXHAUSTED: Final = "Offset delivery count exceeded the threshold"
 NOT_COPIED: Final = "The record is not copied"
-"""The header `__dlq.errors.message` contains REJECTED or EXHAUSTED, which are Kafka's texts, and
-may also contain NOT_COPIED. No other header has the cause, so these words must not change."""
+"""A dead-letter record's header `__dlq.errors.message` says why it was dead-lettered, in Kafka's
+words: REJECTED or EXHAUSTED. It may also contain NOT_COPIED, if the original record's content was
+left out.
+
+No other header has this information, so readers match these texts, and they must not change.
+"""
 REPLAY_GROUP: Final = "quorate-replay."
 """This prefix plus a topic's name is the consumer group whose offsets record which dead letters
 have been replayed."""

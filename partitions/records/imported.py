@@ -30,16 +30,21 @@ from partitions.records.validation import crc_matches, write_crc
 from raftlog.types import Buffer
 
 SPAN_MAX: Final = 2**29 - 1
-"""An imported batch covers at most this many offsets, a quarter of a segment's range. Compaction
-fills half of a file's range, and needs space for the gap before the next file."""
+"""A batch that a mirror or restore imports may cover at most this many offsets.
+
+That is a quarter of the 2**31 offsets that one log segment can span. Compaction fills up to half of
+a segment's span, and needs the rest for the gap before the next segment.
+"""
 OFFSET_MAX: Final = 2**44
-"""Imported offsets may not exceed this. A gap costs one segment for every 2**31 offsets, until a
-trim removes it."""
+"""A mirror or restore cannot import offsets above this. A gap in the offsets is filled with empty
+batches, which takes one segment file for every 2**31 offsets, until the log start offset moves past
+it."""
 BATCHES_MAX: Final = 1024
 """One call of `continuation` processes at most this many of the given batches."""
 FULL_SPANS_MAX: Final = 64
-"""One call of `continuation` fills a gap with at most this many empty batches of SPAN_MAX offsets,
-because every fourth begins a new segment."""
+"""One call of `continuation` writes at most this many empty batches of the maximum span (SPAN_MAX
+offsets) to fill a gap in imported offsets. The limit bounds the work, because every fourth such
+batch begins a new segment file."""
 BATCH_BYTES_MAX: Final = 64 * 1024 * 1024
 """An imported batch may be as large as the highest allowed `max.message.bytes`."""
 
@@ -84,8 +89,12 @@ def continuation(log_end: int, offset: int, end: int, batches: Buffer) -> list[b
 
 
 def _parts(offset: int, end: int, data: memoryview) -> Iterator[tuple[int, int, memoryview | None]]:
-    """Validate the batches, and yield (base offset, next offset, bytes) for each that has records.
-    A last item without bytes has the offset that was reached."""
+    """Validate the imported batches in `data`, up to BATCHES_MAX of them, and yield (base offset,
+    next offset, bytes) for each that has records.
+
+    The last item is always (offset, offset, None), with the offset up to which the input was
+    processed.
+    """
     position = 0
     for _ in range(BATCHES_MAX):
         if position == len(data):

@@ -42,8 +42,9 @@ class Scanned(NamedTuple):
     """The indexes of the records whose offset delta differs from their index."""
     key_starts: set[bytes]
     value_starts: set[bytes]
-    """The distinct first START_BYTES bytes of the non-null values, if requested, as `key_starts`
-    has for keys. A shorter value gives empty bytes."""
+    """The distinct prefixes of START_BYTES bytes of the batch's non-null values, which hold their
+    schema ids. A shorter value gives empty bytes. The set is only filled on request, and
+    `key_starts` is the same for keys."""
 
 
 def scan_records(data: bytes, count: int, *, keys: bool = False, values: bool = False) -> Scanned:
@@ -179,7 +180,8 @@ def hides_time(header: BatchHeader) -> bool:
 
 
 def latest_timestamp(batch: Buffer, header: BatchHeader) -> int:
-    """Return the largest timestamp in a stored batch whose header cannot be trusted (`hides_time`).
+    """Return the largest record timestamp in a stored batch, by reading its records. This is for
+    batches whose producer may have left the header's `max_timestamp` unset (see `hides_time`).
 
     If the records cannot be read, the result comes from the header alone.
     """

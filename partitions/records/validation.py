@@ -106,7 +106,8 @@ def _check_producer(header: BatchHeader) -> None:
 
 
 def stamp(batch: bytearray | memoryview, base_offset: int, leader_epoch: int) -> None:
-    """Write base offset and leader epoch in place; `batch` must be writable."""
+    """Write the base offset and the leader epoch into a batch's header, in place. `batch` must be
+    writable. The CRC does not cover these fields, so it stays valid."""
     _PUT_OFFSET(batch, 0, base_offset)
     _PUT_EPOCH(batch, LEADER_EPOCH_AT, leader_epoch)
 

@@ -60,8 +60,12 @@ class NothingToMirror(Exists):
 
 
 class MirrorTarget(ClusterTarget):
-    """The `ClusterTarget` of a mirror. It keeps a journal, remembers stopped topics, and leaves
-    promoted ones alone."""
+    """Writes to the standby cluster of a mirror.
+
+    Unlike a restore's `ClusterTarget`, it records its writes in a journal topic, remembers the
+    topics whose mirroring a fault has stopped, and leaves alone topics that are promoted (opened to
+    producers).
+    """
 
     def __init__(
         self,
@@ -96,10 +100,12 @@ class MirrorTarget(ClusterTarget):
     def obstacle(
         self, source: ClusterDescription, topic: SourceTopic, entries: describing.Entries
     ) -> CopyFaultCause | None:
-        """Return why an existing topic cannot be mirrored into, or None. That includes a stop
-        recorded in its copy state.
+        """Return why the target's existing topic with the settings `entries` cannot receive the
+        mirror of `topic`, or None if it can.
 
-        A truncated source may grow again and hide the loss, so a stop must outlast the process.
+        One reason is that an earlier fault has stopped its mirroring, which the setting
+        `import.source` records. It has to be stored, because a truncated source may grow again and
+        hide the loss from a restarted mirror.
         """
         copy_state = copy_states.decode(copy_states.text_in(entries))
         if (
@@ -125,8 +131,12 @@ class MirrorTarget(ClusterTarget):
     async def begin(
         self, source: ClusterDescription, positions: dict[SourcePartition, CopyPosition]
     ) -> dict[str, CopyFaultCause]:
-        """Create or update the copies of the topics, and return why some cannot be written. After
-        a promotion of all, this raises NothingToMirror before it changes even a setting."""
+        """Create or update the target's copies of the source's topics. Returns, by topic id, the
+        reason for each that cannot be written.
+
+        If the target already has all the topics open to producers, as it does after a promotion,
+        this raises NothingToMirror before it changes anything.
+        """
         await imports.require(self._client)
         present = {
             t.name: t for t in (await describing.latest_metadata(self._client)).topics if t.name
@@ -180,11 +190,12 @@ class MirrorTarget(ClusterTarget):
     async def _has_ended(
         self, source: ClusterDescription, open_names: Collection[str], copies: Collection[str]
     ) -> bool:
-        """Return whether the mirror has nothing left to do, because its topics are all open to
-        producers.
+        """Return whether the mirror has nothing left to do, because the target has all of the
+        source's topics open to producers.
 
-        A source without topics counts as a new cluster, unless the journal shows that it was
-        emptied after a promotion.
+        If the source has no topics, it is taken for a new cluster, and the mirror continues. The
+        exception is that the mirror's journal shows that topics from this source were promoted
+        (opened to producers), and none is still mirrored.
         """
         if source.topics:
             return all(topic.name in open_names for topic in source.topics)
@@ -195,10 +206,12 @@ class MirrorTarget(ClusterTarget):
         return any(map(self._wanted, names)) and not any(map(self._wanted, copies))
 
     async def _load_journal(self, source: ClusterDescription, *, has_copies: bool) -> None:
-        """Load or create the journal, and record the topic selection.
+        """Load or create the journal (the topic that records what mirrors have written to the
+        target), and record this mirror's `--topic` and `--exclude` patterns in it.
 
-        If copies exist without a journal, an earlier release made them. Its work is then adopted:
-        all entries that equal the source count as the mirror's.
+        If the target has mirrored topics (`has_copies`) but no journal, an earlier release made
+        them. All settings, ACLs, quotas and users that equal the source's then count as written by
+        a mirror.
         """
         journal = self.journal
         await journal.load(source.cluster_id)
@@ -215,9 +228,11 @@ class MirrorTarget(ClusterTarget):
             await journal.record(SELECTIONS, {key: sorted(selection.excluded)})
 
     async def _go_on_if_purged(self, source: ClusterDescription, topic: SourceTopic) -> None:
-        """Resume a topic that was stopped by deleted records, if all groups are now past them.
+        """Resume mirroring a topic that was stopped because the source deleted records before they
+        were copied, provided that all of the source's consumer groups have read past those records.
 
-        Earlier releases stopped at every purge, and groups may have advanced since a stop.
+        Earlier releases also stopped in that harmless case, and groups may have advanced since the
+        topic was stopped.
         """
         spans = {
             TopicPartition(topic.name, topic_partition.partition): span
@@ -235,10 +250,12 @@ class MirrorTarget(ClusterTarget):
     async def _position(
         self, topic_partition: SourcePartition, filled: imports.Filled
     ) -> CopyPosition:
-        """Return the position at which a restarted mirror continues a partition.
+        """Return the position at which a restarted mirror continues a partition, given the end
+        offset of its copy in `filled`.
 
-        The age of a compacted topic's copy comes from the journal, because record timestamps are
-        set by producers and prove nothing.
+        For a compacted topic, the position includes when the copy last caught up, which shows
+        whether it may miss tombstones. That time comes from the mirror's journal, because record
+        timestamps are set by producers and prove nothing.
         """
         position = await super()._position(topic_partition, filled)
         topic, partition = self._topics[topic_partition.topic_id], self._partition(topic_partition)
@@ -262,10 +279,11 @@ class MirrorTarget(ClusterTarget):
         chunks: Mapping[SourcePartition, CopyChunk],
         positions: Mapping[SourcePartition, CopyPosition],
     ) -> dict[SourcePartition, CopyFaultCause]:
-        """Import the chunks, after recording in the journal when a compacted copy began, and where
-        it may miss tombstones.
+        """Write each partition's batches to the target cluster, at their original offsets.
 
-        A restarted process could not tell either from the records.
+        For compacted topics, the mirror's journal first records when a partition's copy began, and
+        up to which offset it may have missed tombstones. A restarted mirror could not tell either
+        from the records.
         """
         now_ms, begun, doubts = self._client.network.wall_ms(), {}, {}
         for partition, chunk in chunks.items():
@@ -307,8 +325,11 @@ class MirrorTarget(ClusterTarget):
         ]
 
     async def existing(self) -> dict[str, tuple[describing.Listed, describing.Entries]]:
-        """List the target's topics, and then catch up on the journal, so that it explains any
-        settings that other copiers have written."""
+        """Return the metadata and settings of the target cluster's topics, by name.
+
+        The mirror's journal is read afterwards, so that settings which another mirror process has
+        just written are not mistaken for an operator's.
+        """
         found = await super().existing()
         await self.journal.catch_up()
         return found
@@ -368,8 +389,12 @@ class MirrorTarget(ClusterTarget):
         positions: Mapping[SourcePartition, CopyPosition],
         faults: list[CopyFault],
     ) -> None:
-        """Write the groups, ACLs, quotas and users. The groups of a topic that was promoted during
-        this cycle keep the offsets that they have here."""
+        """Complete a round of mirroring by writing group offsets, ACLs, quotas and users to the
+        target cluster.
+
+        If a topic was promoted (opened to producers) during the round, the target's group offsets
+        in it are left unchanged.
+        """
         filled = await imports.sources(self._client, [t.name for t in self._topics.values()])
         self._topics = {id: each for id, each in self._topics.items() if each.name in filled}
         if self._topics or not source.topics:
@@ -381,7 +406,8 @@ class MirrorTarget(ClusterTarget):
             await self._record_times(positions)
 
     async def stop(self, source: ClusterDescription, topic_id: str, fault: CopyFault) -> None:
-        """Stop mirroring a topic permanently, by writing the fault into its copy state."""
+        """Stop mirroring a topic permanently, by storing the fault's message in the setting
+        `import.source` of its copy."""
         if await imports.sources(self._client, [fault.topic]):
             reason = f"partition {fault.partition}: {fault.text}"
             copy_state = CopyState(source.cluster_id, topic_id, stopped=reason)
@@ -422,8 +448,9 @@ class Mirror(Copier):
     async def _copy(
         self, tasks: dict[SourcePartition, PartitionCopyTask], description: ClusterDescription
     ) -> None:
-        """Copy the records, and then compare keys where tombstones may be missing, before group
-        offsets are written that rely on them."""
+        """Copy the outstanding records. Then, for compacted partitions that may have missed
+        tombstones, compare the copy's keys with the source's. That must happen before the groups'
+        offsets in these partitions are written."""
         await super()._copy(tasks, description)
         faulty = {fault.topic for fault in self._faults}
         for topic, partition, cause in await self.target.compare_keys(self.positions, faulty):
@@ -445,8 +472,11 @@ class Mirror(Copier):
         super()._report(topic, partition, cause, is_copied_anew=is_copied_anew)
 
     async def cycle(self) -> CopyCycle:
-        """Copy all that the source has now. The reason why a topic is stopped is written to its
-        copy state, so the stop ends when the copy is deleted."""
+        """Run one round of mirroring, which copies all that the source has now.
+
+        If a fault stops a partition's topic, the reason is stored in a setting of the topic's copy.
+        So the topic stays stopped across restarts, and starts again when the copy is deleted.
+        """
         if not self.progress.cycles and await _is_one_cluster(*self._clients):
             raise CopyRefused(
                 "a cluster cannot be mirrored onto itself: the source is this cluster"
@@ -475,7 +505,11 @@ def _key(topic_partition: SourcePartition) -> str:
 
 
 async def _is_one_cluster(source: Client, target: Client) -> bool:
-    """Two clusters may have been formatted with one id, and one cluster has several listeners."""
+    """Return whether both clients are connected to the same cluster.
+
+    Equal cluster ids are not enough, because two clusters may have been formatted with one id. They
+    must also share a broker's address or, since one cluster can have several listeners, a topic id.
+    """
     there, here = await source.metadata(), await target.metadata()
     addresses = [{(b.host, b.port) for b in each.brokers} for each in (there, here)]
     ids = [{t.topic_id for t in each.topics if any(t.topic_id)} for each in (there, here)]

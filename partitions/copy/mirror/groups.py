@@ -40,7 +40,9 @@ def _key(group: CopiedGroup, committed: CopiedOffset) -> str:
 
 
 def _own_offset(recorded: Sequence[str], present: GroupPosition | None, wanted: int) -> int:
-    """Return the last offset that a group has committed in the target itself, or -1."""
+    """Return the last offset that a group's own consumers have committed for a partition in the
+    target cluster, or -1. Offsets that the mirror wrote, which its journal lists in `recorded`, do
+    not count."""
     if present is None:
         return -1
     if str(present.offset) in recorded[1:] or (not recorded and present.offset == wanted):
@@ -159,16 +161,18 @@ class GroupFollower(GroupWriter):
 
 
 def _is_the_mirrors(recorded: Sequence[str], offset: int) -> bool:
-    """Return whether a mirror wrote this offset, and the group has never committed one in the
-    target itself."""
+    """Return whether a group's `offset` in the target cluster was written by a mirror, and the
+    group's own consumers have never committed there. `recorded` is the journal's entry for the
+    group and partition."""
     return str(offset) in recorded[1:] and recorded[0] == "-1"
 
 
 async def _delete(
     client: Client, group: CopiedGroup, partitions: Collection[TopicPartition], present: Positions
 ) -> None:
-    """Delete a group's offsets in these partitions. A share group only loses those of topics whose
-    partitions are all included."""
+    """Delete a group's offsets in `partitions`. A share group's offsets can only be deleted for a
+    whole topic, so they stay if the group also has offsets (`present`) in other partitions of that
+    topic."""
     codes: Collection[int] = ()
     if group.is_share:
         names = {p.topic for p in partitions} - {p.topic for p in present if p not in partitions}
@@ -207,8 +211,9 @@ def surplus(
 async def _unless_moved(
     client: Client, group: CopiedGroup, changes: Positions, before: Positions
 ) -> Positions:
-    """Return the changes for partitions whose offset is still as it was `before`. Kafka has no
-    conditional commit, so this is checked just before committing."""
+    """Read a group's offsets again, and drop from `changes` each partition for which somebody has
+    committed another offset since `before` was read. Kafka has no conditional commit, so the mirror
+    checks this just before it commits."""
     now = await positions_of(client, group) if changes else {}
     return {
         partition: change
@@ -219,10 +224,11 @@ async def _unless_moved(
 
 
 async def renew(client: Client, topics: Collection[str]) -> None:
-    """Commit the consumer groups' offsets in these topics again, to restart their retention time.
+    """Commit the consumer groups' current offsets in these topics again, to restart their retention
+    time.
 
-    Offsets do not expire while a topic is being filled, and old ones would expire as soon as it is
-    opened.
+    Offsets do not expire while a topic is being mirrored. Without this, old ones would expire as
+    soon as the topic is opened to producers.
     """
 
     async def of_group(group: CopiedGroup) -> None:

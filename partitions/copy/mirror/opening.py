@@ -31,8 +31,9 @@ async def _delay_topic_targets(target: Client) -> dict[str, str]:
 async def split_delay_topics(
     target: Client, there: ClusterDescription, names: Collection[str]
 ) -> dict[str, str]:
-    """Return the delay topics, each with its target topic, for which promoting `names` would open
-    only one of the two."""
+    """Find the mirrored delay topics that would be separated from the topic they deliver into,
+    because only one of the two is among the `names` to open to producers. Returns a map from each
+    such delay topic to its target topic."""
     unbound = {topic.name for topic in there.topics if not topic.is_bound}
     return {
         delay_topic: topic
@@ -82,17 +83,18 @@ class Opening:
         self._unbound = {t.name for t in source.topics if not t.is_bound} if source else set()
         self._exported = {t.name for t in source.topics if t.delay_states} if source else set()
         self._has_state: dict[str, bool] = {}
-        """Maps each delay topic in the journal to whether its copy has received a delivery
-        state."""
+        """Maps a delay topic's name to whether its copy knows which records were already delivered,
+        according to the mirror's journal. A topic that the journal does not mention is absent."""
         self._ends: dict[str, list[int]] = {}
         for each in partitions:
             self._ends.setdefault(each.topic, []).append(-1 if each.end is None else each.end)
 
     async def run(self, *, redelivers: bool, is_forced: bool) -> None:
-        """Record the promotion, renew the groups' offsets, prepare the delay topics, and then open
-        the topics.
+        """Open the mirrored topics to producers.
 
-        `is_forced` means that the comparison with the source found differences, or was impossible.
+        Before that, this records the promotion in the mirror's journal, restarts the retention time
+        of the groups' offsets, and decides which records the delay topics will deliver. `is_forced`
+        means that the comparison with the source found differences, or was impossible.
         """
         copies = {
             n: m for n, m in (await copy_states.mirrored(self._target)).items() if n in self._ends
@@ -118,8 +120,9 @@ class Opening:
 
     @contextmanager
     def _unless_forced(self, effect: str, is_forced: bool) -> Iterator[None]:
-        """In a forced promotion, report an error of the enclosed step instead of raising it. After
-        a disaster, nothing may keep the topics closed."""
+        """Wrap one step of opening the topics. If `is_forced`, an error in the step is reported as
+        a warning that begins with `effect`, instead of being raised: after a disaster, nothing may
+        keep the topics closed to producers."""
         try:
             yield
         except (ClientError, CopyError) as error:
@@ -128,8 +131,12 @@ class Opening:
             self.differences.append(f"{effect}: {error}")
 
     async def _update_journal(self, copies: Mapping[str, CopyState]) -> None:
-        """Learn what the journal knows about delay topics and tombstones, and record the
-        promotion."""
+        """Record in the mirror's journal that these topics are being promoted (opened to
+        producers), with their end offsets.
+
+        It also reads from the journal which delay topics have a copied delivery state, and warns
+        about partitions that may have missed tombstones.
+        """
         journal = MirrorJournal(self._target)
         listed = (await describing.latest_metadata(self._target)).topics
         ids = {topic.name: topic.topic_id.hex() for topic in listed}
@@ -150,8 +157,9 @@ class Opening:
     async def _prepare(
         self, delay_topic: str, topic: str, *, redelivers: bool, is_forced: bool
     ) -> str | None:
-        """Decide which records a delay topic will deliver. Returns the reason if it must hold them
-        all, and otherwise None."""
+        """Decide which records a mirrored delay topic will deliver to `topic` once it is opened to
+        producers. Returns None if it may deliver, or the reason why it must deliver nothing for
+        now."""
         has_state = self._has_state.get(delay_topic) if is_forced else delay_topic in self._exported
         if has_state or (has_state is None and await self._has_progress(delay_topic)):
             if is_forced:
@@ -168,18 +176,24 @@ class Opening:
         ]
 
     async def _has_progress(self, delay_topic: str) -> bool:
-        """Return whether a delay topic's copy has a delivery state. This is asked of the brokers,
-        so that a lost journal does not cost the waiting records."""
+        """Return whether the target's brokers have any record of this delay topic marked as
+        delivered or cancelled, which shows that its delivery state was copied.
+
+        The brokers are asked, so that records which are not due yet are still delivered if the
+        mirror's journal was lost.
+        """
         states = results(
             await delays.export_state(self._target, self._topic_partitions(delay_topic))
         )
         return any(state != delays.all_done(0) for state in states.values())
 
     async def _without_state(self, delay_topic: str, *, redelivers: bool, is_forced: bool) -> None:
-        """Prepare a delay topic whose state was never copied: unless `redelivers`, mark all its
-        records as delivered.
+        """Handle a mirrored delay topic for which it was never copied which records are already
+        delivered. With `redelivers` it will deliver them all again, and otherwise all are marked as
+        delivered.
 
-        If the promotion is not forced, the source has confirmed that no record is waiting.
+        Unless `is_forced`, the source has confirmed that no record is still waiting for delivery,
+        so none is lost.
         """
         if redelivers or is_forced:
             self.differences.append(delay_topics.stateless_text(delay_topic, redelivers=redelivers))

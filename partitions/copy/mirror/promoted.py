@@ -27,10 +27,11 @@ class OpenTopics(NamedTuple):
 async def open_topics(
     target: Client, journal: MirrorJournal, source: ClusterDescription
 ) -> OpenTopics:
-    """Find the target's open topics, and the promoted ones among them, from any source cluster.
+    """Find the topics of a mirror's target that are open to producers, and among them the
+    *promoted* ones, which were once mirrored from any source cluster.
 
-    Call this after `source` was described. If no topic is promoted by then, the description
-    contains nothing that happened after a promotion.
+    Call this after the description `source` was taken. If no topic is promoted by then, the
+    description contains nothing that happened after a promotion.
     """
     present = await ClusterTarget(target).existing()
     await journal.catch_up()
@@ -54,8 +55,9 @@ async def open_topics(
 async def in_use(
     target: Client, journal: MirrorJournal, source: ClusterDescription, subject: CopySubject
 ) -> InUse:
-    """Return which entries of one subject the target's open topics depend on, reading only what
-    that subject needs."""
+    """Read from the target cluster what is needed to decide whether a mirror may change items of
+    one kind (`subject`), such as ACLs. The result tells which of them the topics that are open to
+    producers depend on."""
     promoted, has_any = await open_topics(target, journal, source)
     if not promoted or subject is CopySubject.SETTING:
         return InUse(promoted.values(), has_open_topics=has_any)
@@ -73,9 +75,12 @@ async def in_use_as_described(
     here: ClusterDescription,
     presumed: Collection[str],
 ) -> InUse:
-    """Return which entries the target's open topics depend on, judged from its description `here`.
+    """Return an `InUse`, which tells which settings, ACLs, quotas and users the target's producers
+    and consumers depend on. The ACLs and groups come from `here`, the description of the target
+    cluster.
 
-    The `presumed` topics count as promoted although the journal does not record them.
+    The `presumed` topics count as promoted (once mirrored, now open to producers), although the
+    mirror's journal does not record them.
     """
     promoted, has_any = await open_topics(target, journal, source)
     names = {topic.id: topic.name for topic in here.topics}
@@ -88,8 +93,8 @@ async def in_use_as_described(
 
 
 class PromotedTopics:
-    """Distinguishes the promoted copies among a target's open topics from topics that were created
-    there."""
+    """Decides whether a topic that is open to producers in a mirror's target was once mirrored from
+    the source and then promoted, or was created independently under the same name."""
 
     def __init__(self, source: Client, target: Client, journal: MirrorJournal) -> None:
         self._source = source
@@ -98,11 +103,11 @@ class PromotedTopics:
         self._copies_in_source: Mapping[str, list[str]] | None = None
 
     async def has(self, topic: SourceTopic, copy_id: str, partitions: int) -> bool:
-        """Return whether the open topic `copy_id` is a promoted copy of `topic`, or of a deleted
-        source topic with the same name.
+        """Return whether the target's topic with the id `copy_id`, which is open to producers, was
+        once mirrored from the source's `topic`, or from a deleted source topic with the same name.
 
-        A topic that an earlier release promoted is not in the journal. It is recognized by having
-        the source's last records.
+        Normally the mirror's journal says so. A topic that an earlier release mirrored is not in
+        the journal, and is recognized by having the source's last records.
         """
         if recorded := self._journal.section(COPIES).get(topic.id):
             return recorded == [copy_id]
@@ -115,14 +120,19 @@ class PromotedTopics:
         )
 
     def is_made_anew(self, topic: SourceTopic, copy_id: str) -> bool:
-        """Return whether the source has recreated `topic` since the open topic `copy_id` was copied
-        from its predecessor."""
+        """Return whether the target's topic with the id `copy_id` was mirrored from another source
+        topic than `topic`. Since both have the same name, the source must have deleted and
+        recreated it."""
         copies = self._journal.section(COPIES)
         return topic.id not in copies and [copy_id] in copies.values()
 
     async def _is_original(self, topic_id: str) -> bool:
-        """Return whether the target's topic is the original, and the source's is its copy. That
-        happens in a failback, and also makes their records equal."""
+        """Return whether the target's topic with this id was earlier mirrored in the opposite
+        direction, into what is now the source.
+
+        That happens in a failback. Both topics then have equal records, although the target's is
+        not a copy of the source's.
+        """
         if self._copies_in_source is None:
             reverse = MirrorJournal(self._source)
             await reverse.load((await self._target.metadata([])).cluster_id or "")

@@ -160,8 +160,12 @@ class Promotion:
             self.waits_for = obstacles[0]
 
     async def _is_split(self, now: MirrorStatus) -> bool:
-        """Return whether the selection separates a delay topic from its target. If both are
-        selected and one is missing, a running mirror may still create it."""
+        """Return whether the user has selected a delay topic for promotion without the topic that
+        it delivers into, or the reverse.
+
+        If both are selected and one is not mirrored yet, the result is False, because a running
+        mirror may still create it.
+        """
         assert now.description is not None
         split = await split_delay_topics(
             self._target, now.description, {each.topic for each in now.partitions}
@@ -220,12 +224,13 @@ class Promotion:
     async def _tail(
         self, source: Client, there: ClusterDescription, partition: MirroredPartition
     ) -> str | None:
-        """Compare a partition's last records in both clusters, and return a message if they differ.
+        """Compare a partition's last records in the source and the target cluster, and return a
+        message if they differ.
 
         Equal end offsets do not prove equal records: the source may have lost some, and received
-        others. The mirror's own check (`continuity`) only runs once per connection, and not in a
-        dry run. This one shares no state with it, so that a single mistake cannot open a wrong
-        copy.
+        others. A running mirror checks that too, but only once per connection, and not in a dry
+        run. This check shares no state with that one, so that a single mistake cannot open a wrong
+        copy to producers.
         """
         topic_partition, end = TopicPartition(*partition[:2]), partition.end or 0
         (topic,) = [each for each in there.topics if each.name == topic_partition.topic]
@@ -253,8 +258,9 @@ def _of_delay_topics(now: MirrorStatus) -> list[str]:
 
 
 def _of_queues(now: MirrorStatus) -> list[str]:
-    """Return notices about what share groups lose in a promotion, because only their start offsets
-    are mirrored."""
+    """Return notices about what share groups lose when their consumers move to the mirror. Only
+    their start offsets are mirrored, so delivery counts are lost, and records that were
+    acknowledged beyond the start offset are delivered again."""
     assert now.description is not None
     topics, found = {topic.id: topic for topic in now.description.topics}, []
     for group in [each for each in now.description.groups if each.is_share]:
@@ -271,10 +277,11 @@ def _of_queues(now: MirrorStatus) -> list[str]:
 def _of_dead_letters(
     now: MirrorStatus, opened: Collection[str], closed: Collection[str]
 ) -> list[str]:
-    """Return a notice for each queue that is promoted without its dead-letter topic.
+    """Return a notice for each share group whose topic is opened to producers (`opened`), while its
+    dead-letter topic is still mirrored (`closed`) and so cannot be written to.
 
-    A queue that no worker has read yet has no offsets, so it is recognized by its group having the
-    topic's name.
+    A group that has not read anything yet has no offsets. It is matched by having the same name as
+    the topic, as the group of a work queue does.
     """
     assert now.description is not None
     ids = {topic.id for topic in now.description.topics if topic.name in opened}

@@ -10,11 +10,11 @@ from partitions.records import split_batches
 async def last_batch(
     target: Client, partition: TopicPartition, filled: imports.Filled
 ) -> tuple[int, int] | None:
-    """Return the base offset and fingerprint of a copy's last batch, for `CopyPosition.last_batch`,
-    or None.
+    """Fetch the last batch of a mirrored partition from the target cluster, and return its base
+    offset and content checksum, or None if none is found.
 
-    The target does not store the source's leader epochs, so this batch is what is compared with the
-    source.
+    A restarted mirror compares this batch with the source's, to detect a truncation. It cannot use
+    leader epochs, because the target does not store the source's.
     """
     for offset in range(filled.end - 1, max(filled.log_start, filled.end - 2) - 1, -1):
         fetched = await records.fetch(target, partition, offset, max_bytes=1)

@@ -183,8 +183,12 @@ class _Audit:
     async def _compare(
         self, there: ClusterDescription, here: ClusterDescription, presumed: list[str]
     ) -> list[ComparisonFinding]:
-        """Compare everything that the mirror still follows. A difference that it must leave alone
-        is only a notice."""
+        """Compare the source (`there`) with the target cluster (`here`), and return a finding for
+        each item that is still mirrored.
+
+        A difference that the mirror is not allowed to remove, such as a setting that an operator
+        changed in the target, is only a notice.
+        """
         journal, copies = self._journal, {topic.name: topic for topic in here.topics}
         in_use = await promoted.in_use_as_described(self._target, journal, there, here, presumed)
         findings, topics = list(groups.surplus(there, here, journal)), []
@@ -206,8 +210,12 @@ class _Audit:
         return findings + compare(replace(there, topics=topics), here, made, in_use).findings
 
     def _as_asked_for(self, there: ClusterDescription) -> ClusterDescription:
-        """Mark the topics that every recorded run of the mirror has excluded as left out instead of
-        missing, unless `--topic` names them now."""
+        """Return the source's description, with the topics that were never meant to be mirrored
+        moved to `left_out`, so that they are not reported as missing.
+
+        These are the topics that none of the mirror commands recorded in the journal has selected,
+        unless the current command's `--topic` names them.
+        """
         runs = [
             TopicSelection(json.decode(patterns), excluded)
             for patterns, excluded in self._journal.section(SELECTIONS).items()
@@ -232,8 +240,9 @@ class _Audit:
     def _of_deleted_records(
         self, there: ClusterDescription, topic: SourceTopic, copy: SourceTopic
     ) -> Iterator[ComparisonFinding]:
-        """Yield findings about records that the source deleted before they were copied. A purge is
-        a notice, and any other deletion a difference."""
+        """Yield findings about records that the source deleted before the mirror had copied them.
+        It is only a notice if all consumer groups had read these records, and otherwise counts as a
+        difference."""
         for text in self._journal.section(PURGED).get(topic.id, ()):
             yield ComparisonFinding(CopySubject.PARTITION, CopyVerdict.NOTICE, text)
         for number, (span, copied) in enumerate(
@@ -271,8 +280,9 @@ class _Audit:
 
 
 def is_purged(source: ClusterDescription, topic: SourceTopic, partition: int) -> bool:
-    """Return whether all groups of a partition have read past the records that the source has
-    deleted."""
+    """Return whether the source partition has consumer groups, and all of them have committed at
+    least its log start offset, so that none needs the deleted records. It is False if groups may be
+    hidden from this user."""
     span = topic.partitions[partition]
     if span is None or source.denied or HIDDEN_GROUPS in source.omitted:
         return False
@@ -305,8 +315,13 @@ def _of_promoted_and_made_anew(topic: SourceTopic) -> ComparisonFinding:
 def _of_presumed_copies(
     there: ClusterDescription, here: ClusterDescription
 ) -> Iterator[ComparisonFinding]:
-    """Yield the lagging groups of topics that are only presumed to be promoted. Equal last records
-    do not prove that the groups were copied too."""
+    """Yield a finding for each group whose offsets in the target lag behind or differ from the
+    source's.
+
+    It is used for topics that are open to producers, and are only assumed to be former mirror
+    topics because their last records equal the source's. That does not prove that the groups'
+    offsets were copied too.
+    """
     for each in compare(there, here).findings if there.topics else ():
         if each.subject is CopySubject.GROUP and each.verdict in (
             CopyVerdict.BEHIND,

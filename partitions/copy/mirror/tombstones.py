@@ -18,7 +18,8 @@ from partitions.copy.mirror import tails
 from partitions.copy.model import CopyFaultCause, CopyFaultKind, CopyUnavailable
 
 _PASSES_MAX: Final = 10
-"""A comparison of keys follows the source's growing end offset at most this many times."""
+"""While a copy's record keys are checked against the source, the source keeps growing. It is read
+up to its newest end offset at most this many times."""
 _PRECAUTION: Final = "precaution"
 
 
@@ -27,28 +28,34 @@ class TooManyKeys(Exception):
 
 
 class Doubts:
-    """Tracks in the journal which partitions may have missed tombstones, so that their keys must be
-    compared. They are identified by the topic id of the copy."""
+    """Keeps the list of compacted partitions whose mirror may have missed tombstones, and whose
+    keys must therefore be compared with the source's.
+
+    The list is stored in the mirror's journal topic, by the copy's topic id and the partition
+    number.
+    """
 
     def __init__(self, journal: MirrorJournal) -> None:
         self._journal = journal
 
     async def add(self, ends: Mapping[tuple[str, int], int]) -> None:
-        """Record that tombstones may be missing before these end offsets. Call this before the
-        chunks are written."""
+        """Record that mirrored partitions may have missed tombstones. `ends` maps (topic id of the
+        copy, partition) to the offset before which they may be missing. Call this before the
+        affected batches are written to the target."""
         await self._journal.record(
             DOUBTS, {_key(*at): [str(max(end, self.end(*at) or 0))] for at, end in ends.items()}
         )
 
     async def add_precaution(self, copy_id: str, partition: int, end: int) -> None:
-        """Schedule a comparison of keys for a copy that the journal knows nothing about. If the
-        copy proves too large to compare, that is no fault."""
+        """Schedule a comparison of a compacted partition's keys with the source's, because the
+        mirror's journal does not say whether its copy has missed tombstones. Since this is only a
+        precaution, it is no error if the copy has too many keys to compare."""
         if self.end(copy_id, partition) is None:
             await self._journal.record(DOUBTS, {_key(copy_id, partition): [str(end), _PRECAUTION]})
 
     def end(self, copy_id: str, partition: int) -> int | None:
-        """Return the offset before which a partition's copy may lack tombstones, or None if there
-        is no doubt."""
+        """Return the offset before which a mirrored partition may have missed tombstones, or None
+        if it is not suspected of that. `copy_id` is the topic's id in the target cluster."""
         recorded = self._journal.section(DOUBTS).get(_key(copy_id, partition))
         return int(recorded[0]) if recorded else None
 
@@ -63,8 +70,12 @@ class Doubts:
     async def settle(
         self, source: Client, target: Client, topic_partition: TopicPartition, copy_id: str
     ) -> CopyFaultCause | None:
-        """Compare a partition's keys with the source, and clear the doubt if none is stale.
-        Otherwise return the fault."""
+        """Check a mirrored partition that may have missed tombstones, by looking for keys that the
+        source has deleted and the copy still has.
+
+        If there are none, the partition is taken off the list of suspects, and the result is None.
+        Otherwise, or if the check fails, the result is the fault.
+        """
         key = _key(copy_id, topic_partition.partition)
         if (recorded := self._journal.section(DOUBTS).get(key)) is None:
             return None

@@ -27,8 +27,9 @@ class TopicSettings:
         self._journal = journal
 
     def kept(self, topic: SourceTopic, own: Settings) -> dict[str, str]:
-        """Return, by setting, a message for each value that an operator has set differently from
-        the source. `own` are the copy's current settings."""
+        """Find the settings of a mirrored topic that an operator has changed in the target, and
+        that differ from the source's. Returns a message for each, by setting name. `own` has the
+        copy's current settings."""
         theirs = topic.effective
         return {
             key: f"topic {topic.name}: {key} stays {own.get(key, 'unset')}, as it is in this "
@@ -39,8 +40,9 @@ class TopicSettings:
         }
 
     async def claim(self, topic: SourceTopic, given: Settings) -> None:
-        """Add `given` to the settings that the journal attributes to mirrors, keeping those that
-        another copier has recorded."""
+        """Record in the mirror's journal that a mirror may have written the settings `given` to
+        this topic's copy, so that they are not mistaken for an operator's. What other mirror
+        processes have recorded is kept."""
         await self._record(
             topic, [*self._recorded(topic), {k: given[k] for k in filter(_is_copied, given)}]
         )
@@ -52,8 +54,12 @@ class TopicSettings:
         changes: Mapping[str, str | None],
         write: Callable[[Mapping[str, str | None]], Awaitable[bool]],
     ) -> None:
-        """Apply the `changes` to a copy's settings that do not override an operator's. `write`
-        returns whether the cluster accepted them."""
+        """Apply `changes` to a mirrored topic's settings, except to those that an operator has
+        changed in the target.
+
+        `own` has the topic's current settings. `write` sends the changes, and returns whether the
+        cluster accepted them.
+        """
         if len(self._recorded(topic)) == 1 and changes.keys() <= self._foreign(topic, own):
             return
         await self._journal.catch_up()
@@ -86,8 +92,12 @@ class TopicSettings:
         }
 
     def _made(self, topic: SourceTopic, own: Settings) -> list[Settings]:
-        """Return the sets of settings that mirrors may have written. Earlier releases recorded
-        none, so then whatever equals the source counts as their work."""
+        """Return the sets of settings that mirrors may have given this topic's copy, according to
+        the mirror's journal.
+
+        Earlier releases recorded none. In that case, each current setting (`own`) that equals the
+        source's counts as written by a mirror.
+        """
         if recorded := self._recorded(topic):
             return recorded
         theirs = topic.effective

@@ -300,9 +300,11 @@ class RegistryClient:
         )
 
     def _take_kafka_credentials(self) -> bool:
-        """Switch to the user's Kafka credentials, and return whether they are yet to be tried.
+        """After a 401 from the schema registry, use the user's Kafka credentials for further
+        requests, unless the registry has credentials of its own.
 
-        A renewed token counts as untried.
+        Returns whether a retry is worthwhile, because they differ from what was last sent, as a
+        renewed token does.
         """
         if self.registry.authorization:
             return False

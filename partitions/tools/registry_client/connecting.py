@@ -65,8 +65,8 @@ class RegistryAccess:
     """This returns the user's Kafka credentials, which are only sent after the registry responds
     with 401."""
     inherits: bool = False
-    """True if the settings say SASL_INHERIT, so the Kafka credentials may be sent even without
-    TLS."""
+    """Whether the user has configured SASL_INHERIT, Confluent's setting for using the Kafka
+    credentials for the schema registry too. They may then be sent even without TLS."""
 
     def __str__(self) -> str:
         return ",".join(map(str, self.servers)) + (f" ({self.origin})" if self.origin else "")

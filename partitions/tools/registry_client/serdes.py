@@ -28,8 +28,9 @@ from partitions.tools.registry_client.client import (
 HEADERS: Final = {"key": "__key_schema_id", "value": "__value_schema_id"}
 SCHEMAS_KEPT_MAX: Final = 500
 UNKNOWN_IDS_MAX: Final = 20
-"""After this many unknown schema ids in a row, a topic's keys are no longer looked up. They only
-seem to carry an id, as integer keys do."""
+"""After this many schema ids in a row that the registry does not know, the ids in a topic's record
+keys are no longer looked up. Such keys probably only look like Confluent's format, as integers that
+begin with a zero byte do."""
 PAUSE_S: Final = 5.0
 """After the registry was unreachable, lookups raise the same error for this many seconds without
 contacting it."""

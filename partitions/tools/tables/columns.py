@@ -55,9 +55,11 @@ class Decoded(NamedTuple):
 
 
 class Column:
-    """Infers the Arrow type of a topic's keys or values, and then decodes them to that type.
+    """Infers the Arrow type of a topic's keys or values from a sample of its records, and then
+    decodes them to that type.
 
-    Call `learn` for each batch of the sample, then `settle` once, and then `decode` for each batch.
+    Call `learn` for each batch of the sample, then `settle` once to fix the type, and then `decode`
+    for each batch of the topic.
     """
 
     def __init__(
@@ -70,18 +72,19 @@ class Column:
         *,
         for_sql: bool = False,
     ) -> None:
-        """Create the column for `field`, "key" or "value", in a `form` of `options.FORMATS`.
+        """Prepare to decode a topic's keys or values: `field` is "key" or "value". `form` is their
+        format, one of `options.FORMATS`, such as "auto" or "text".
 
-        `given` is the type that the user has specified, or the null type. The types of fields
-        outside `selection` may stay undetermined.
+        `given` is the Arrow type that the user has specified, or the null type. `selection` has the
+        fields that the query uses, and the types of the others may stay undetermined.
         """
         self._field, self._form, self._schemas, self._given = field, form, schemas, given
         self._selection, self._for_sql, self._is_guessed = selection, for_sql, form == "auto"
         self._observed: dict[SchemaVersion, pa.DataType] = {}
         self._counts: Counter[str] = Counter()
-        """This counts the sample's values that carry a schema id (`framed`), those whose schema
-        is usable (`known`), and those that also decode (`sound`). `objects` counts plain JSON
-        objects."""
+        """Counts the sampled values by category, to choose the column's format: `framed` ones carry
+        a schema id, `known` ones have a usable schema, `sound` ones also decode, and `objects` are
+        plain JSON objects."""
         self._is_text = self._is_long = True
         self._no_registry: Exception | None = None
         self._first_cause: str | None = None
@@ -90,8 +93,8 @@ class Column:
         self._would_change = lru_cache(maxsize=64)(self._changes_with)
         self.sampled = 0
         self.whole_type = pa.null()
-        """This is the Arrow type with all fields, selected or not, and still with its
-        `TypeTag`s."""
+        """The column's inferred Arrow type, including fields that the query does not use. It still
+        carries the internal annotations (`TypeTag`) that are removed before users see it."""
 
     # --- the sample
 
@@ -119,8 +122,8 @@ class Column:
                 self._observe(version, objects)
 
     def _observe(self, version: SchemaVersion, group: RowGroup) -> int:
-        """Merge the type of `group` into that of its schema version; return how many values
-        decode."""
+        """Infer the Arrow type of the sampled values in `group`, and widen the type recorded for
+        their schema version to hold it. Returns how many of the values could be decoded."""
         count = 0
         for rows, found in _attempts(partial(self._type_of, version), group):
             if isinstance(found, str):
@@ -149,10 +152,12 @@ class Column:
         return found
 
     def _versions(self, schema: Any, group: RowGroup) -> list[tuple[SchemaVersion, RowGroup]]:
-        """Find the decoders for the values that carry the schema id `schema`.
+        """Look up the schema id `schema` in the registry, and return its decoders, each with the
+        values of `group` that it decodes.
 
-        Bytes may look like a schema id by chance. So a missing registry only makes these values
-        undecodable, unless the user has named a registry or it has resolved other ids.
+        Bytes may look like a schema id by chance. So an unavailable registry only makes these
+        values undecodable. Its error is raised if the user has named a registry, or if it has
+        resolved other ids before.
         """
         if self._no_registry is None:
             try:
@@ -174,7 +179,8 @@ class Column:
     # --- the type
 
     def settle(self) -> None:
-        """Fix the column's type after sampling. With `auto`, the majority decides the format."""
+        """Decide the column's final format and Arrow type, once all sampled records have been seen.
+        If the user has left the format at `auto`, the majority of the sampled values decides it."""
         if self._form == "auto" and self.sampled and not self._is_structured():
             self._form = "text" if self._is_text else "bytes"
         if self._form not in _PLAIN:
@@ -233,7 +239,8 @@ class Column:
         return usable(kind, self._selection, for_sql=for_sql, is_nested=is_key)
 
     def narrow(self, selection: Selection) -> None:
-        """Restrict decoding to these fields, which must be within the constructor's selection."""
+        """Decode only the fields in `selection` from now on. They must be among the fields that
+        were selected when this column was created."""
         self._selection = selection
 
     @property
@@ -248,19 +255,21 @@ class Column:
 
     @property
     def has_messages_as_json(self) -> bool:
-        """Return whether some Protobuf messages become JSON, while others' fields become
-        columns."""
+        """Return whether the topic mixes Protobuf messages whose fields become table columns with
+        ones that can only be given as JSON, in the column `_value`."""
         return self._layout.has_messages_as_json
 
     @property
     def kept_integers(self) -> set[Path]:
-        """Return the paths of integer fields whose older values may not fit the newest Protobuf
-        type."""
+        """Return the paths of the Protobuf integer fields whose type is narrower in the newest
+        schema version than in an older one. Their values are kept as written, where a Protobuf
+        reader would wrap them."""
         return self._layout.kept_integers()
 
     @property
     def first_cause(self) -> str | None:
-        """Return why the sample's first undecodable value failed, or None if none did."""
+        """Return the error message for the first sampled value that could not be decoded, or None
+        if all could be."""
         return None if self._form in _PLAIN else self._first_cause
 
     @property
@@ -313,9 +322,11 @@ class Column:
         return self._layout if version in self._observed else self._layout_with(version)
 
     def _step(self, version: SchemaVersion) -> ConversionStep:
-        """Return the conversion from a schema version to the column's type, or raise InvalidData.
+        """Return the step that converts values of one schema version to the column's type, or raise
+        InvalidData.
 
-        A version that was not in the sample is only accepted if it changes no other row's meaning.
+        A version that did not occur in the sampled records is only accepted if taking it into
+        account would not change how the other versions' records are read.
         """
         if isinstance(version.decoder, RefusingDecoder):
             raise InvalidData(version.decoder.cause)
@@ -349,7 +360,9 @@ class Column:
         return Misfit(cause)
 
     def _is_unforeseen(self, version: SchemaVersion | None, value: pa.BinaryArray) -> bool:
-        """Return whether the columns would be different if this value had been in the sample."""
+        """Return whether a value that does not fit the table would have led to different columns,
+        had it been among the sampled records from which they were inferred. If so, a larger sample
+        would help."""
         if version is None:
             return self._is_guessed
         is_ignored = version.id is None and self._form == "auto"

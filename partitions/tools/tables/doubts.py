@@ -54,7 +54,8 @@ def warnings(table: TopicTable, usage: ColumnUsage) -> Iterator[str]:
 
 
 def require_numbers(table: TopicTable, usage: ColumnUsage) -> None:
-    """Raise Invalid if the query computes with numbers that SQL only has as JSON text."""
+    """Raise Invalid if an SQL query computes with a numeric field that is stored as JSON text,
+    because no SQL type holds all its numbers exactly. DuckDB would compare them as text."""
     if wide := _tagged(table, usage.computed, TypeTag.NUMBER):
         cast = _as_double(table.outline, next(iter(wide)))
         raise Invalid(
@@ -65,10 +66,11 @@ def require_numbers(table: TopicTable, usage: ColumnUsage) -> None:
 
 
 def computes_with_unknown_types(table: TopicTable, usage: ColumnUsage) -> bool:
-    """Return whether the query computes with a field that is only null or `{}` in the sample.
+    """Return whether an SQL query computes with a field whose type is unknown, because it was only
+    null or `{}` in the sampled records.
 
-    No later record would reveal the real type: DuckDB may not read a column of the type NULL at
-    all, and JSON holds anything.
+    Reading the remaining records would raise no error that reveals the wrong type: DuckDB may skip
+    a column of the type NULL, and a JSON column accepts any value.
     """
     found = leaves(selected(table.outline, usage.computed))
     return any(pa.types.is_null(kind) or tag_of(kind) is TypeTag.EMPTY for _, kind in found)
@@ -84,15 +86,17 @@ def lacks_names(tables: Iterable[TopicTable], usage: ColumnUsage) -> bool:
 
 
 def names_errors(usage: ColumnUsage) -> bool:
-    """Return whether the query refers to a column that only `--errors keep` adds."""
+    """Return whether an SQL query refers to `_error`, `_raw_key` or `_raw_value`. A table only has
+    these columns with the option `--errors keep`."""
     paths = (path for meanings in usage.references for path in meanings)
     return any(folded(path[0]) in OF_ERRORS for path in paths if path)
 
 
 def _as_text(kind: pa.DataType, path: Path, key: str, value: str = "") -> str:
-    """Return the SQL that extracts `key` as text from the JSON field at `path`, for a warning.
+    """Build the SQL expression that extracts the member `key`, as text, from the JSON field at
+    `path`. A warning suggests this expression to the user.
 
-    If the path crosses a list or map, the expression gives a list of texts.
+    If the path leads through a list or map, the expression gives a list of texts.
     """
     if pa.types.is_struct(kind):
         field = f"{value}.{identifier(path[0])}" if value else identifier(path[0])

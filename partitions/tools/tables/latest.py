@@ -10,7 +10,8 @@ import numpy as np
 from partitions.tools.tables.fetching import DeletedRange, RecordColumns
 
 _Version = tuple[int, int, int, bool]
-"""A key's record is remembered by timestamp, partition, offset, and whether it has a value."""
+"""Identifies a key's latest record, as (timestamp, partition, offset, has a value). The last item
+is False for a tombstone."""
 
 
 class LatestValueFilter:
@@ -22,17 +23,19 @@ class LatestValueFilter:
 
     def __init__(self) -> None:
         self._chosen: dict[bytes | None, _Version | None] = {}
-        """This maps each key to its latest record, or to None once `select` has returned that
-        record."""
+        """Maps each record key to the position of its latest record. The entry becomes None once
+        that record has been output, so that no key gets two rows."""
 
     def knows(self, key: bytes | None) -> bool:
-        """Return whether `choose` has seen a record of this key, even a tombstone."""
+        """Return whether the first pass over the topic (the method `choose`) has seen any record
+        with this key, even a tombstone."""
         return key in self._chosen
 
     def choose(self, batches: Iterable[RecordColumns]) -> None:
-        """Find each key's latest record: by offset within a partition, by timestamp across them.
+        """Make the first pass over the records, and remember each key's latest one: by offset
+        within a partition, and by timestamp across partitions.
 
-        Keys whose row `select` has already returned are skipped.
+        Keys whose latest record has already been output by the second pass, `select`, are skipped.
         """
         last: dict[int, dict[bytes | None, _Version]] = defaultdict(dict)
         for found in batches:
@@ -48,8 +51,8 @@ class LatestValueFilter:
         self._chosen.update(newest)
 
     def select(self, records: RecordColumns, *, keyless: bool) -> RecordColumns:
-        """Return the records that are their key's latest value, and with `keyless` those without
-        key."""
+        """Filter a batch down to the records that the first pass (`choose`) found to be the latest
+        of their key, without tombstones. With `keyless`, records that have no key are kept too."""
         wanted = np.array(records.keys.is_null(), bool) & keyless
         columns = records.keys, records.partitions, records.offsets
         rows = zip(*(each.tolist() for each in columns), strict=True)
@@ -59,8 +62,8 @@ class LatestValueFilter:
         return records.where(wanted)
 
     def missing(self) -> Iterator[DeletedRange]:
-        """Yield the latest values that `choose` found, but that were deleted before `select`
-        ran."""
+        """Yield the position of each record that the first pass (`choose`) found to be its key's
+        latest value, but that was deleted before the second pass (`select`) could read it."""
         cause = "the latest value of a key was deleted before it was read"
         for _, partition, offset, has_value in filter(None, self._chosen.values()):
             if has_value:

@@ -27,9 +27,11 @@ _NO_VALUES: Final = pa.array([], pa.binary())
 
 
 class TableLayout:
-    """Holds each schema version's conversion step and event type (its record's or message's name).
+    """Says how the records of each schema version of a topic are mapped to the table's common
+    columns.
 
-    The layout depends only on the schemas, never on values.
+    For each version it has the conversion to apply, and the event type (the name of the Avro record
+    or Protobuf message). It depends only on the schemas, never on values.
     """
 
     def __init__(self, history: SchemaHistory) -> None:
@@ -44,8 +46,8 @@ class TableLayout:
         self.steps: dict[SchemaVersion, ConversionStep] = dict.fromkeys(versions, SAME)
         self.steps.update(zip(binary, resolve(parts), strict=True))
         self.has_messages_as_json = False
-        """True if some Protobuf messages are JSON in `_value`, while others have their fields as
-        columns."""
+        """True if the topic mixes Protobuf messages whose fields become table columns with ones
+        that can only be given as JSON, in the column `_value`."""
         self._keep_fields_as_columns(binary)
 
         newest = {families[each]: each.decoder.shape.names for each in reversed(history.written)}
@@ -53,9 +55,11 @@ class TableLayout:
         self.has_event_types = len(set(self.event_types.values()) - {None}) > 1
 
     def _keep_fields_as_columns(self, binary: list[SchemaVersion]) -> None:
-        """Move values without fields into `_value`, if other versions are records.
+        """Put the values of schemas without fields, such as a plain number or string, into the
+        column `_value`, if the topic's other schemas have fields.
 
-        Otherwise one plain number or text among the records would turn them all into JSON.
+        Otherwise the only type that holds both would be JSON, and the fields would not become
+        columns.
         """
         with_fields = {
             each
@@ -68,9 +72,10 @@ class TableLayout:
                 self.has_messages_as_json |= each.decoder.shape.kind == "json"
 
     def type(self, observed: Mapping[SchemaVersion, pa.DataType]) -> pa.DataType:
-        """Return the Arrow type that holds the types `observed` in each sampled schema version.
+        """Return one Arrow type that holds the values of all of the topic's schema versions. Its
+        fields are in the order of the table's columns.
 
-        Its fields are in the order of the table's columns.
+        `observed` has the type that the sampled records showed for each version.
         """
         unwritten = [
             self.steps[each].type(each.decoder.type_of(_NO_VALUES))
@@ -82,13 +87,14 @@ class TableLayout:
         return reduce(extended, unwritten, reduce(merged, written))
 
     def kept_integers(self) -> set[Path]:
-        """Return the paths of fields whose newest integer type is too narrow for an older
-        version's."""
+        """Return the paths of the Protobuf integer fields whose type in the newest schema version
+        cannot hold all values of an older version. Such values are kept as written, instead of
+        being wrapped."""
         return {path for x in self._history.written for path in kept_integers(self.steps[x])}
 
     def changes(self, earlier: TableLayout, selection: Selection) -> bool:
-        """Return whether this layout reads a version's selected fields differently from
-        `earlier`."""
+        """Return whether this layout would decode any record differently from the layout `earlier`,
+        which was made from fewer schema versions. Only the fields in `selection` count."""
         if selection is None and self.has_event_types != earlier.has_event_types:
             return True
         if selection != {} and self.has_messages_as_json != earlier.has_messages_as_json:
@@ -101,9 +107,11 @@ class TableLayout:
 
 
 def _keys(version: SchemaVersion, is_of_subject: bool) -> Iterator[Hashable]:
-    """Yield the keys that identify a version's event type. Versions that share one are grouped.
+    """Yield the names by which a schema version is recognized as describing a certain event type.
+    Versions that have a name in common are treated as versions of the same type.
 
-    Within a subject, Avro ignores namespaces, and the title of a JSON Schema can change.
+    If the version belongs to the topic's own subject (`is_of_subject`), Avro namespaces and JSON
+    Schema titles may differ between such versions.
     """
     shape = version.decoder.shape
     branches = [each.shape for each in shape.fields] if shape.kind == "union" else []

@@ -34,7 +34,8 @@ _SETTINGS: Final[dict[str, Any]] = {
     "python_enable_replacements": False,
 }
 _QUERIES: Final = ("SELECT", "MULTI")
-"""DuckDB counts DESCRIBE and SUMMARIZE as the first kind of statement, and PIVOT as the second."""
+"""The types of SQL statement that are accepted as queries. DuckDB also classifies DESCRIBE and
+SUMMARIZE as SELECT, and PIVOT as MULTI."""
 _NO_TABLE: Final = re.compile(r"Table with name ([\w.-]+) does not exist!")
 _MISTAKES: Final = (duckdb.ParserException, duckdb.BinderException, duckdb.CatalogException)
 _NEEDS_QUOTES: Final = "a topic with . or - in its name needs double quotes"
@@ -42,9 +43,10 @@ _NEEDS_KEEP: Final = "_error, _raw_key and _raw_value are columns only with --er
 
 
 class Writer(Protocol):
-    """Writes a query's result. It must call `on_print` before any output that cannot be taken back.
+    """A function that outputs an SQL query's result. It must call `on_print` before it writes
+    anything that cannot be taken back, such as text on stdout.
 
-    Until then, the query may be restarted, and the writer called again.
+    Until then, the query may be restarted with better column types, and the function called again.
     """
 
     def __call__(
@@ -82,7 +84,8 @@ def run_query(
 
 
 class _Table(TopicTable):
-    """A topic's table that remembers its exception, which DuckDB only passes on as text."""
+    """A `TopicTable` that saves the exception raised while DuckDB reads it, in `failure`. DuckDB
+    itself only passes on the exception's text."""
 
     failure: Failed | None = None
 
@@ -253,6 +256,11 @@ class _Query:
 
 
 def _without_unit(kind: pa.DataType) -> pa.DataType:
-    """Tag SQL's `timestamp` and `timestamptz`, whose unit in Arrow the user did not choose."""
+    """Mark a timestamp type that the user has declared as SQL's `timestamp` or `timestamptz` with
+    the tag NO_UNIT, and return other types unchanged.
+
+    Arrow gives these the unit microseconds, but the user did not say that numbers in the records
+    have that unit.
+    """
     is_plain = pa.types.is_timestamp(kind) and kind.unit == "us"
     return tagged(kind, TypeTag.NO_UNIT) if is_plain else kind

@@ -11,13 +11,14 @@ from duckdb import SQLExpression
 from partitions.tools.errors import Invalid
 
 Change = Callable[[str, Any, str], str]
-"""Such a function takes the SQL expression of an innermost value, its type and its column's name,
-and returns a new expression."""
+"""A function that rewrites one scalar value of a query's result. It takes the value's SQL
+expression, its DuckDB type and its column's name, and returns the SQL expression to output
+instead."""
 
 
 def rewritten(result: Relation, change: Change) -> Relation:
-    """Return a DuckDB result with the same columns, and `change` applied to each innermost
-    value."""
+    """Return a DuckDB result with the same columns, in which `change` has rewritten every scalar
+    value, including those nested in lists, maps and structs."""
     columns = []
     for number, (name, kind) in enumerate(zip(result.columns, result.types, strict=True), 1):
         value = _Column(name, change).rewritten(f"#{number}", kind, 0)
@@ -40,8 +41,9 @@ class _Column:
         self._name, self._change = name, change
 
     def rewritten(self, value: str, kind: Any, depth: int) -> str:
-        """Return the SQL expression `value` with its innermost values changed, or as it is if none
-        is."""
+        """Return an SQL expression that applies this column's rewriting function to every scalar in
+        the expression `value`, descending into lists, maps and structs. If no scalar is changed,
+        `value` itself is returned."""
         item = f"quorate_item_{depth}"
         if kind.id in ("list", "array"):
             new = self.rewritten(item, kind.children[0][1], depth + 1)

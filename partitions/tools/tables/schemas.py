@@ -29,8 +29,8 @@ from partitions.tools.target import Target
 
 _FRAME_BYTES: Final = 5
 VERSIONS_MAX: Final = 100
-"""Up to this many of a subject's newest versions add columns, even if the sample has no record of
-them."""
+"""A table also gets columns for the fields of registered schema versions that no sampled record
+uses. At most this many of the subject's newest versions are considered for that."""
 
 
 class RowGroup(NamedTuple):
@@ -105,7 +105,9 @@ class RefusingDecoder(NamedTuple):
 
 @dataclass(frozen=True)
 class SchemaVersion:
-    """A schema with its decoder; for Protobuf, one of its messages. Plain JSON has the id None."""
+    """One schema from the registry, with the decoder for its values. A Protobuf schema has one
+    instance for each message type. JSON values without a schema are represented by an instance
+    whose id is None."""
 
     id: int | UUID | None
     message: str | None

@@ -1,4 +1,5 @@
-"""Decides which records a table has. The offsets are fixed once, so all passes read the same."""
+"""Decides which of a topic's records belong to a table. The offset ranges are fixed once, so that
+sampling and every later read of the table see the same records."""
 
 from __future__ import annotations
 
@@ -23,8 +24,11 @@ from partitions.tools.tables.options import Offsets, TableOptions
 from partitions.tools.target import Target
 
 _ROUNDS_MAX: Final = 5
-"""With `latest`, reading continues past the snapshot's end at most this many times. Gaps in the
-offsets trigger that, and transactions leave gaps too, so there has to be a limit."""
+"""When only each key's latest value is read, a gap in the offsets may mean that compaction has
+replaced a value by a newer one, so reading continues past the end offsets that were fixed at first.
+
+That is repeated at most this many times, because transactions leave gaps too.
+"""
 
 
 class TopicSnapshot:
@@ -90,11 +94,12 @@ class TopicSnapshot:
         return not size or sum(map(len, self.ranges.values())) <= size
 
     def sample(self, is_enough: Callable[[], bool]) -> Iterator[RecordColumns]:
-        """Yield batches from both ends of each partition, from which the column types are inferred.
+        """Yield the sample of records from which the table's column types are inferred: batches
+        from the start and the end of each partition.
 
-        These may hold no value at all, so more batches follow until `is_enough` returns True. The
-        last resort is the newest records outside the user's bounds, so that an empty table has
-        columns too.
+        These may hold only null values, so more batches follow until `is_enough` returns True. As a
+        last resort, the topic's newest records outside the requested range are yielded, so that an
+        empty table has columns too.
         """
         size, ranges = self._options.sample, self.ranges
         if self.is_sample_whole:
@@ -171,7 +176,8 @@ class TopicSnapshot:
         return not any(row["name"] == "cleanup.policy" and row["value"] == "delete" for row in rows)
 
     def _from(self, starts: dict[int, int]) -> dict[int, range]:
-        """Return each partition's range from its offset in `starts` to its last stable offset."""
+        """Fetch the partitions' current last stable offsets, and return for each partition the
+        offset range from its entry in `starts` up to there."""
         partitions = {TopicPartition(self._topic, partition): LATEST for partition in starts}
         ends = run(self._target, positions, partitions, committed=True).required()
         return {partition: range(starts[partition], end) for (_, partition), end in ends.items()}
@@ -183,9 +189,12 @@ class TopicSnapshot:
     def _unknown_key(
         self, latest: LatestValueFilter, partition: int, end: int
     ) -> Iterator[DeletedRange]:
-        """Report the first key that only occurs after the end that the user has given.
+        """Check that a table of latest values is complete, if the user has given it an end before
+        the partition's `end`.
 
-        Compaction may have removed its value before that end, and a newer value is no substitute.
+        It yields an error entry for the first record after the user's end whose key did not occur
+        before. Compaction may have removed that key's earlier value, and a newer value is no
+        substitute.
         """
         cause = (
             "its key has no record before the given end, where compaction may have removed one; "
@@ -205,5 +214,6 @@ def _bound(given: Offsets, partition: int, default: int) -> int:
 
 
 def _records(source: Iterator[RecordColumns | DeletedRange]) -> Iterator[RecordColumns]:
-    """Yield only the batches of records. The pass that produces rows reports the deleted ranges."""
+    """Yield the batches of records from `source`, and skip its notices about deleted offset ranges.
+    Those are reported by the read that produces the table's rows."""
     return (each for each in source if isinstance(each, RecordColumns))

@@ -119,7 +119,9 @@ class TopicTable:
 
     @property
     def outline(self) -> pa.StructType:
-        """Return all columns as a struct type with tags. Unselected ones may have the null type."""
+        """Return the table's columns as one Arrow struct type, still with the internal annotations
+        (`TypeTag`) from which warnings are derived. Columns that the query does not use may have
+        the null type."""
         return self._outline
 
     @property
@@ -149,7 +151,9 @@ class TopicTable:
         return [sentence for way in ways if (sentence := way(selection))]
 
     def _kept_integers(self, selection: Selection) -> str | None:
-        """Return a warning about selected integer fields that Protobuf would wrap, or None."""
+        """Return a warning that names the selected integer fields whose values are kept as written,
+        although a Protobuf reader with the newest schema would wrap them to a narrower type.
+        Returns None if there are no such fields."""
         kept: set[Path] = {("_key", *path) for path in self._key.kept_integers}
         kept |= {(self._names.get(x[0], VALUE), *x[1:]) for x in self._value.kept_integers if x}
         found = leaves(selected(self._outline, selection))
@@ -172,7 +176,9 @@ class TopicTable:
         return None
 
     def _hidden_fields(self, selection: Selection) -> str | None:
-        """Return a warning if some messages' fields are in `_value` instead of columns, or None."""
+        """Return a warning if the query uses field columns, but some of the topic's Protobuf
+        messages are only available as JSON in the column `_value`, and so have nulls in those
+        columns. Otherwise return None."""
         is_used = any(is_selected(selection, x) for x in self._names.values() if x != VALUE)
         if is_used and self._value.has_messages_as_json:
             return (
@@ -281,9 +287,11 @@ def _column_names(fields: list[str], for_sql: bool) -> dict[str, str]:
 
 
 def _possible_fields(columns: Selection) -> Selection:
-    """Return the selection of fields that could become these columns, before names are assigned.
+    """Given the columns that a query uses, return the record fields from which they could come.
+    This is needed before the fields have been assigned their column names.
 
-    For example, the column `id_1` may come from a field `id` that got a suffix.
+    For example, the column `id_1` may come from a field `id` that got a suffix to make its name
+    unique.
     """
     if columns is None or VALUE in columns:
         return None
@@ -295,7 +303,8 @@ def _possible_fields(columns: Selection) -> Selection:
 
 
 def _used_fields(columns: Selection, names: dict[str, str]) -> Selection:
-    """Translate a selection of columns into a selection of the value's fields."""
+    """Given the table columns that a query uses, return the fields of the record's value that must
+    be decoded. `names` maps each field to the name of its column."""
     if columns is None:
         return None
     fields: dict[str, Selection] = {}

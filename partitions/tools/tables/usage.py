@@ -24,18 +24,22 @@ _TABLES: Final = ("BASE_TABLE", "SUBQUERY", "JOIN")
 
 @dataclass(frozen=True)
 class ColumnUsage:
-    """The tables and columns that an SQL query uses. Each column name counts for all its tables."""
+    """The tables and columns that an SQL query uses. Columns are not attributed to tables: a column
+    name counts as used in every table of the query."""
 
     tables: set[str]
     qualified: dict[str, str] = field(default_factory=dict)
-    """This maps each table name that is written like `a.b`, without quotes, to its last part."""
+    """Maps each dotted table name that the query has without quotes, such as `a.b`, to its last
+    part, `b`. SQL reads it as the table `b` in a schema `a`, although the user may mean a topic
+    named `a.b`."""
     selection: Selection = None
     computed: Selection = None
-    """These are the selected fields that the query computes with, rather than only casts or
-    outputs."""
+    """The fields that the query uses in expressions, such as comparisons or sums. Fields that it
+    only casts, or outputs unchanged, are not included."""
     references: list[list[Path]] = field(default_factory=list)
-    """For each name that the query uses but does not define, this lists the fields it may refer
-    to."""
+    """Has one list for each column name in the query, other than aliases that the query defines
+    itself. The list has the field paths that the name may mean: `a.b` may be a field of the column
+    `a`, or a column of the table `a`."""
 
 
 def usage_of(database: DuckDBPyConnection, text: str) -> ColumnUsage:
@@ -111,7 +115,8 @@ class _Tree:
         return [path, *(path[end:] for end in ends)]
 
     def _uses_unnamed_columns(self) -> bool:
-        """Return whether the query can compute with a column that it does not name."""
+        """Return whether the query may compute with columns without naming them, for example
+        through a positional reference, a NATURAL JOIN or a PIVOT."""
         return (
             bool(self._all("POSITIONAL_REFERENCE", "PIVOT"))
             or any(each.get("ref_type") == "NATURAL" for each in self._all("JOIN"))
@@ -131,7 +136,9 @@ class _Tree:
         )
 
     def _passed_on(self, names: set[str]) -> set[int]:
-        """Return the ids of the syntax nodes whose values are only cast, or only output."""
+        """Return the Python `id` of each node in the query's syntax tree whose value is not
+        computed with: the operands of casts, and plain columns in the SELECT list that are not
+        sorted by."""
         passed = {id(each["child"]) for each in self._all("OPERATOR_CAST")}
         if any(each["class"] == "STAR" for each in self._orders):
             return passed

@@ -37,7 +37,8 @@ class TypeTag(StrEnum):
     """The column holds numbers as text, because they may not fit any numeric type. The tag's detail
     is the scale that their schema declares."""
     AS_TEXT = auto()
-    """The user has asked for the column as JSON, which is delivered as plain text."""
+    """The user has declared the column as JSON. Its values are returned as plain strings, instead
+    of in Arrow's JSON type."""
     LARGE = auto()
     """The column has integers that a double would round."""
     MEASURED = auto()
@@ -56,37 +57,43 @@ class TypeTag(StrEnum):
 
 
 def tagged(kind: pa.DataType, tag: TypeTag, detail: str = "") -> pa.DataType:
-    """Wrap an Arrow type so that it carries a tag and a detail. Arrays can have the result type."""
+    """Return the Arrow type `kind`, annotated with a tag (a fact about the column's values that the
+    type cannot express) and an optional `detail` text. The result is an Arrow extension type, so
+    arrays can have it too."""
     return pa.opaque(kind, tag.value, detail)
 
 
 def tag_of(kind: pa.DataType) -> TypeTag | None:
-    """Return the tag on this type itself, or None. Tags on its fields do not count."""
+    """Return the annotation (`TypeTag`) that `tagged` has attached to this Arrow type, or None.
+    Annotations on its nested fields are ignored."""
     return TypeTag(kind.type_name) if isinstance(kind, pa.OpaqueType) else None
 
 
 def detail_of(kind: pa.DataType) -> str:
-    """Return the detail text that `tagged` attached to this type."""
+    """Return the text that was attached to an Arrow type along with its annotation (`TypeTag`),
+    such as a decimal's declared scale."""
     return str(kind.vendor_name)
 
 
 def bare(kind: pa.DataType) -> pa.DataType:
-    """Return an Arrow type without its outermost tag. Every JSON type becomes JSON_TEXT."""
+    """Return an Arrow type without its own annotation (`TypeTag`). Those on nested fields stay. Any
+    JSON type becomes JSON_TEXT, the string type that represents JSON internally."""
     if isinstance(kind, pa.JsonType):
         return JSON_TEXT
     return kind.storage_type if tag_of(kind) else kind
 
 
 JSON_TEXT: Final = pa.large_string()
-"""JSON columns have this type internally, until `settled` replaces it. Other text is
-`pa.string()`."""
+"""The Arrow type that represents JSON columns internally. Ordinary text is `pa.string()`, so the
+two can be told apart. `settled` turns it into Arrow's JSON type before users see it."""
 MIXED: Final = tagged(JSON_TEXT, TypeTag.MIXED)
 NUMBER: Final = tagged(JSON_TEXT, TypeTag.NUMBER)
 
 
 @lru_cache(maxsize=1024)
 def settled(kind: pa.DataType) -> pa.DataType:
-    """Return the Arrow type that users see: without tags, and with Arrow's own type for JSON."""
+    """Convert an internal Arrow type to the one that users see. All annotations (`TypeTag`) are
+    removed, and JSON columns get Arrow's JSON extension type."""
     return with_leaves(kind, _settled_leaf)
 
 

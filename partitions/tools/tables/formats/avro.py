@@ -70,9 +70,11 @@ class AvroDecoder:
         self.shape = _Shapes().of(root, ())
 
     def type_of(self, values: pa.BinaryArray, selection: Selection = None) -> pa.DataType:
-        """Return the Arrow type that holds these values.
+        """Decode the Avro `values`, and return an Arrow type that holds them.
 
-        Unselected fields are examined too if they decode, since another version may rename them.
+        All fields are examined, not only those in `selection` (the ones that the query uses),
+        because another schema version may rename a field to a selected name. If that fails, only
+        the selected fields are decoded.
         """
         declared = observed(pa.nulls(0, self.shape.type))
         if not len(values):
@@ -169,9 +171,11 @@ def _scalar(one: Type) -> pa.DataType:
 
 
 def _of_default(one: Type, datum: Any, outer: tuple[Type, ...] | None) -> object:
-    """Convert a field's default from `avro_data.Converter` into a value for `pa.array`.
+    """Convert the default value of an Avro field, as `avro_data.Converter` has parsed it, into a
+    Python value that `pa.array` accepts.
 
-    `outer` lists the enclosing records, and is None inside a value that becomes JSON.
+    `one` is the field's Avro type. `outer` lists the enclosing record types, and is None inside a
+    value that is output as JSON.
     """
     if one.kind == "union":
         label, datum = datum

@@ -31,8 +31,9 @@ _DECIMAL_BYTES: Final = 16
 _SIZES: Final = {"boolean": 1, "float": 4, "double": 8}
 _STEPS_MIN: Final = 1000
 _BYTES_PER_STEP: Final = 100
-"""One vectorized step takes about as long as decoding this many bytes record by record. A batch
-that needs too many steps for its size is therefore decoded one by one."""
+"""Decoding by column may take one numpy operation for every this many bytes of a batch, since one
+takes about as long as decoding these bytes record by record. A batch that needs too many operations
+is decoded record by record instead."""
 
 
 class _Unsuitable(Exception):
@@ -59,9 +60,11 @@ def _require(holds: Numbers) -> None:
 
 
 class _Reader:
-    """Reads Avro from many records in step, with a position for each record.
+    """Decodes many Avro records at once with numpy, one field at a time. It keeps a read position
+    for each record.
 
-    Each method reads the next value of the records whose ascending numbers are in `rows`.
+    The methods take `rows`, an ascending array of record numbers, and read the next value from each
+    of these records.
     """
 
     def __init__(self, values: pa.BinaryArray) -> None:
@@ -201,10 +204,10 @@ class _Reader:
         return pa.MapArray.from_arrays(offsets, names.take(order), values)
 
     def _item_rows(self, rows: Numbers) -> Iterator[Numbers]:
-        """Yield the indexes into `rows` whose array or map has a first item, then a second, and so
-        on.
+        """Iterate over the items of an Avro array or map in many records at once. The n-th result
+        has the indexes into `rows` of the records that have an n-th item.
 
-        The caller must read the items of each round before it resumes the generator.
+        The caller must read that item from each of these records before it resumes the generator.
         """
         active, left = np.arange(len(rows)), np.zeros(len(rows), np.int64)
         while len(active):

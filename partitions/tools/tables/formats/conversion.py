@@ -44,12 +44,15 @@ def location_of(path: Path) -> str:
 
 
 def no_column(path: Path) -> InvalidData:
-    """Return the error for a field that has no column, because the sample did not contain it."""
+    """Return the error for a record's field that the table has no column for, because no record in
+    the sample from which the columns were inferred had it."""
     return InvalidData(f"{location_of(path)} has no column.")
 
 
 def observed(array: pa.Array) -> pa.DataType:
-    """Return an array's type, refined by the range and precision of its decimals and times."""
+    """Inspect an array's values, and return the Arrow type that they need. Decimals get a type that
+    fits their actual digits, and times are annotated if their range or precision rules out some
+    units."""
     kind = array.type
     if types.is_struct(kind):
         return pa.struct({name: observed(each) for name, each in children_of(array).items()})
@@ -64,9 +67,11 @@ def observed(array: pa.Array) -> pa.DataType:
 def converted(
     array: pa.Array, wanted: pa.DataType, selection: Selection = None, path: Path = ()
 ) -> pa.Array:
-    """Convert an array to the type `wanted`, without that type's tags.
+    """Convert an Arrow array to the type `wanted` without losing data. The result's type lacks the
+    internal annotations (`TypeTag`) of `wanted`.
 
-    Raises one of `decoding.MISFITS` where Arrow's own cast would round, or drop a selected field.
+    Raises one of the exceptions in `decoding.MISFITS` where Arrow's own cast would round a value,
+    or drop a field that is in `selection`.
     """
     kind, final = array.type, settled(wanted)
     if kind == final:

@@ -21,8 +21,8 @@ MISFITS: Final = (
 
 
 class SchemaDecoder(Protocol):
-    """Decodes the values of one schema. Its methods raise one of MISFITS if any value is
-    damaged."""
+    """The interface for decoding the record values of one Avro, Protobuf or JSON schema into Arrow
+    arrays. If any value is damaged, the methods raise one of the exceptions in MISFITS."""
 
     @property
     def shape(self) -> Shape:
@@ -38,10 +38,11 @@ class SchemaDecoder(Protocol):
         selection: Selection = None,
         step: ConversionStep = SAME,
     ) -> pa.Array:
-        """Decode `values`, apply `step`, and return an array of the type `wanted`, without its
-        tags.
+        """Decode the serialized `values` into an array of the Arrow type `wanted`, without that
+        type's internal annotations.
 
-        A selected field that `wanted` lacks is an error.
+        `step` converts this schema version's fields to those of the table. It is an error if a
+        value has a field that is in `selection` (used by the query), but not in `wanted`.
         """
 
 

@@ -77,9 +77,11 @@ def _loaded(value: Any) -> Any:
 def inferred(
     values: list[Any], declared: pa.DataType, selection: Selection = None, depth: int = 0
 ) -> pa.DataType:
-    """Return the type `declared`, with its gaps filled from these parsed JSON values.
+    """Infer the Arrow type of these parsed JSON values. `declared` is what their schema says, and
+    only the parts that it leaves open are inferred.
 
-    Undeclared fields outside the selection get the null type.
+    An undeclared field gets the null type if it is not in `selection`, the fields that the query
+    uses.
     """
     if types.is_struct(declared):
         found = _of_objects([x for x in values if type(x) is dict], declared, selection, depth)
@@ -135,10 +137,11 @@ def _of_objects(
 
 
 def _noted(names: list[str], selection: Selection) -> list[str]:
-    """Return the selected field names, and a limited number of the others.
+    """Return the JSON field names to include in an object's inferred type: all that the query uses
+    (`selection`), and a limited number of valid other ones.
 
-    Too many or invalid names turn an object into JSON, but must not do so if the query ignores
-    them.
+    An object with too many or invalid names becomes a single JSON column instead of a struct. Names
+    that the query ignores must not cause that.
     """
     return [
         name

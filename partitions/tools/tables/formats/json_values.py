@@ -59,9 +59,11 @@ _CONNECT_TIMESTAMP: Final = pa.timestamp("ms", "UTC")
 
 
 class JsonDecoder:
-    """Decodes JSON values, and infers the types that the schema `declared` leaves open.
+    """Decodes JSON values into Arrow arrays. `declared` is the Arrow type that their schema gives,
+    and whatever it leaves open is inferred from the values.
 
-    JSON has no rules for schema evolution, so `decode` ignores its `step`.
+    JSON has no rules for schema evolution, so `decode` ignores its argument `step`, the conversion
+    between schema versions.
     """
 
     def __init__(self, declared: pa.DataType, title: str | None = None) -> None:
@@ -96,10 +98,11 @@ class JsonDecoder:
 
 
 def _as_declared(wanted: pa.DataType, declared: pa.DataType) -> pa.DataType:
-    """Return the type in which to parse JSON for a column of the type `wanted`.
+    """Return the Arrow type to parse JSON values with, before they are converted to the column's
+    type, `wanted`.
 
-    Kafka Connect's decimals and times have the scale and unit of their own schema, not the
-    column's.
+    That is usually `wanted` itself. But Kafka Connect encodes decimals and times in the scale and
+    unit of the record's own schema, so for those it is the type that this schema has `declared`.
     """
     if types.is_struct(wanted) and types.is_struct(declared):
         own = fields_of(declared)
@@ -143,13 +146,16 @@ def _picked(values: pa.BinaryArray, wanted: pa.DataType, selection: Selection) -
 
 
 _Names = tuple[tuple[str, "_Names | None"], ...]
-"""This lists the fields to keep, each with its subfields to keep, or None to keep all of it."""
+"""A tree of the JSON fields to parse, as pairs of a field's name and the tree of its subfields.
+None in place of a tree means that the whole field is parsed."""
 
 
 def _names(kind: pa.DataType, selection: Selection) -> _Names | None:
-    """Return the names of the JSON fields to keep, or None to keep the whole value.
+    """Return the tree of JSON field names to parse for a column of the type `kind`, or None to
+    parse the whole value.
 
-    The query's own spellings are included, so that a record with such a field is noticed.
+    It also has the names in `selection` as the query spells them, even if `kind` lacks them. So a
+    record that has such a field is noticed, instead of the field being skipped.
     """
     if selection is None or not types.is_struct(kind):
         return None
@@ -233,8 +239,8 @@ def _checker(kind: pa.DataType, path: Path) -> Callable[[Any], Any]:
 
 
 Ways = dict[type, Callable[[Any], Any]]
-"""This maps each Python type that a column accepts to its converter, which returns None for a value
-that does not fit."""
+"""Maps each Python type of parsed JSON that a column accepts to a function that converts such a
+value for Arrow. The function returns None if the value does not fit the column."""
 
 
 def _nested_ways(kind: pa.DataType, path: Path) -> Ways:
@@ -259,7 +265,8 @@ def _scalar_ways(tagged_type: pa.DataType, path: Path) -> Ways:
     kind, tag = settled(tagged_type), tag_of(tagged_type)
 
     def time(number: int | Decimal) -> str | None:
-        """Format an integer as a time, counting it in the column's unit; None for a fraction."""
+        """Interpret a JSON number as a time in the column's unit, such as milliseconds, and return
+        it as text. Returns None if the number is not an integer."""
         if tag is TypeTag.NO_UNIT:
             times.require_microseconds(number, location_of(path))
         return pa.scalar(number, kind).cast(pa.string()).as_py() if type(number) is int else None

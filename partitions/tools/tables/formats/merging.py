@@ -67,7 +67,8 @@ def completed(declared: pa.DataType, found: pa.DataType) -> pa.DataType:
 
 
 def extended(kind: pa.DataType, unwritten: pa.DataType) -> pa.DataType:
-    """Add to `kind` the fields of a schema version of which the sample has no record.
+    """Return the Arrow type `kind`, extended by the fields that only `unwritten` has. That is the
+    type of a registered schema version which no sampled record uses.
 
     A field is left out if its name differs from an existing one only in case, which SQL ignores.
     """

@@ -48,7 +48,9 @@ from partitions.tools.tables.formats.selection import Selection, is_selected
 from partitions.tools.tables.formats.steps import SAME, ConversionStep
 
 Finish = Callable[[pa.Array], pa.Array]
-"""Such a function turns a column that ptars read with the simplified schema into its final form."""
+"""A function that post-processes an Arrow array from the library ptars. ptars decodes with a
+simplified Protobuf schema, without maps, recursion or well-known types, and this function gives the
+array its final type."""
 _OPTIONAL: Final = Field.LABEL_OPTIONAL
 _SCALARS: Final = {
     Field.TYPE_BOOL: Shape(VARINT, pa.bool_()),
@@ -72,8 +74,8 @@ _SCALARS: Final = {
 class ProtobufDecoder:
     """Decodes one Protobuf message type into Arrow arrays. A message nested in itself becomes JSON.
 
-    Absent fields stay null, and enums stay numbers, until the step from `resolution` is applied,
-    because the newest schema version decides what they mean.
+    Decoding leaves absent fields null, and enums as numbers. Defaults and enum names are filled in
+    afterwards by a `ConversionStep`, because they must come from the newest schema version.
     """
 
     def __init__(self, descriptor: Any) -> None:
@@ -83,9 +85,11 @@ class ProtobufDecoder:
         self.shape = replace(self._copy(None).shape, names=(self._name,))
 
     def type_of(self, values: pa.BinaryArray, selection: Selection = None) -> pa.DataType:
-        """Return the Arrow type that holds these messages.
+        """Decode the Protobuf messages `values`, and return an Arrow type that holds them.
 
-        Unselected fields are examined too if they decode, since another version may rename them.
+        All fields are examined, not only those in `selection` (the ones that the query uses),
+        because another schema version may rename a field to a selected name. If that fails, only
+        the selected fields are decoded.
         """
         try:
             return observed(self._array(values, None))
@@ -145,8 +149,12 @@ def _as_repeated_field(values: pa.BinaryArray) -> bytes:
 
 
 class _PlainCopy:
-    """A simplified proto2 copy of a schema, for ptars: the same bytes, but absent fields are
-    null."""
+    """Decodes Protobuf messages into Arrow with the library ptars, using a simplified copy of their
+    schema.
+
+    The copy reads the same bytes. It is in proto2 syntax, so that absent fields become null instead
+    of getting default values.
+    """
 
     def __init__(self, descriptor: Any, names: frozenset[str] | None) -> None:
         self._file, self._count = FileDescriptorProto(name="plain.proto"), FieldCount()

@@ -39,8 +39,8 @@ from partitions.tools.tables.formats.steps import (
 )
 
 VARINT: Final = "varint"
-"""Protobuf's varint integers, booleans and enums share this `Shape.kind`, as they share an
-encoding."""
+"""The `Shape.kind` of all Protobuf types that are encoded as varints: integers, booleans and enums.
+They are one kind because a field can change between them from one schema version to the next."""
 _NESTED: Final = ("record", "array", "map")
 _PROMOTIONS: Final = {
     "int": ("long", "float", "double"),
@@ -60,7 +60,7 @@ class Shape:
 
     kind: str
     type: pa.DataType = field(default_factory=pa.null)
-    """The decoder produces the type's values in this Arrow type."""
+    """The Arrow type in which the decoder returns values of this Avro or Protobuf type."""
     names: tuple[str, ...] = ()
     """A named type has its full name here, followed by its aliases."""
     fields: tuple[VersionField, ...] = ()
@@ -97,10 +97,11 @@ class VersionField:
 
 
 class VersionPart(NamedTuple):
-    """The type that one schema version has at one position in the schema.
+    """The type of one field, or of the whole value, in one version of a schema.
 
-    Only versions of the same `family` (event type) are resolved against each other. `is_written`
-    tells whether the sample has a record of the version.
+    `family` identifies the event type (Avro record or Protobuf message) that the version describes.
+    Only versions of the same family are matched with each other. `is_written` tells whether any
+    sampled record uses the version.
     """
 
     shape: Shape
@@ -109,9 +110,10 @@ class VersionPart(NamedTuple):
 
 
 def resolve(parts: Sequence[VersionPart]) -> list[ConversionStep]:
-    """Return, for each schema version in `parts`, the step that gives its values the common form.
+    """Match the types that several schema versions have at one position, and return for each
+    version the step that converts its values to one common type.
 
-    `parts` must list the versions with sampled records first, and each of the two sets newest
+    `parts` must first list the versions that sampled records use, and then the others, both newest
     first.
     """
     if parts and not parts[0].is_written:
@@ -131,8 +133,8 @@ def resolve(parts: Sequence[VersionPart]) -> list[ConversionStep]:
 
 
 def connected(groups: Iterable[Iterable[Hashable]]) -> dict[Hashable, int]:
-    """Number the members of `groups`, so that groups that overlap, even indirectly, share a
-    number."""
+    """Find connected components: return a map that gives two members the same number exactly if
+    they are in one of the `groups` together, or are linked by a chain of overlapping groups."""
     sets: dict[Hashable, set[Hashable]] = {}
     for group in groups:
         members = {other for each in group for other in sets.get(each, [each])}
@@ -170,8 +172,8 @@ def _records(parts: Sequence[VersionPart]) -> list[ConversionStep]:
 
 
 def _in_order(step: Fields, record: Shape) -> ConversionStep:
-    """Order a step's output so that the version's own fields come first, in their declared
-    order."""
+    """Return the conversion `step` with its output fields reordered: first those that the schema
+    version's `record` type declares, in that order, and then those from other versions."""
     own = {name: step.sources[name] for name in record.by_name if name in step.sources}
     return replace(step, sources=own | step.sources)
 
@@ -179,10 +181,11 @@ def _in_order(step: Fields, record: Shape) -> ConversionStep:
 def _fields(
     sources: Sequence[tuple[VersionPart, VersionField, VersionField]],
 ) -> list[ConversionStep]:
-    """Return the conversion step for each version's field that feeds one column.
+    """Return, for each schema version, the step that converts its field to the type of one table
+    column.
 
-    Each source is a version, its own field, and the newest version's field, which acts as the
-    reader.
+    Each item of `sources` has a version, that version's field, and the matching field of the newest
+    version, which plays the part of the reader's schema.
     """
     parts, before = [], []
     for part, own, reader in sources:
@@ -198,8 +201,9 @@ def _fields(
 
 
 def _when_absent(own: VersionField, reader: VersionField) -> pa.Scalar | None:
-    """Return the value for a Protobuf field that a message omits: the reader's default if it
-    fits."""
+    """Return the value to use if a Protobuf message omits the field `own`. That is the default of
+    `reader`, the same field in the newest schema version, if it fits the type, and otherwise the
+    field's own default. Nested types give None."""
     if own.shape.kind in _NESTED:
         return None
     if own.shape.kind == reader.shape.kind:
@@ -209,7 +213,12 @@ def _when_absent(own: VersionField, reader: VersionField) -> pa.Scalar | None:
 
 
 class _Versions:
-    """Matches fields across the versions of one record type, given in the order of `resolve`."""
+    """Works out which fields correspond to each other in the versions of one Avro record or
+    Protobuf message.
+
+    `parts` must first list the versions that sampled records use, and then the others, both newest
+    first.
+    """
 
     def __init__(self, parts: Sequence[VersionPart]) -> None:
         self._parts = parts
@@ -218,8 +227,9 @@ class _Versions:
         self._written_lineages = _lineages([each for each in parts if each.is_written])
 
     def columns(self) -> dict[str, list[VersionField | None]]:
-        """Map each name that a field has had to the field of each version that feeds it, or
-        None."""
+        """Return the table's columns, one for each name that a field has had in any schema version.
+        Each name maps to a list with, for every version, the field that supplies the column's
+        values, or None if it has no such field."""
         named: dict[str, tuple[VersionPart, VersionField]] = {}
         for part in self._parts:
             for each in part.shape.fields:
@@ -282,9 +292,10 @@ def _collections(parts: Sequence[VersionPart]) -> list[ConversionStep]:
 
 
 def _unions(parts: Sequence[VersionPart]) -> list[ConversionStep]:
-    """Return the steps that convert each version's value into one common union.
+    """Return, for each schema version, the step that converts its value to one common Avro union.
 
-    That union has the newest version's branches, and the older ones that these cannot read.
+    That union has the branches of the newest version, plus those branches of older versions that
+    none of the newer branches can read.
     """
     targets: dict[str, VersionPart] = {}
     members: dict[str, list[tuple[int, Shape]]] = defaultdict(list)

@@ -1,6 +1,7 @@
-"""Defines the steps that convert the values of one schema version into the table's form.
+"""Defines conversion steps, such as renaming a field or filling in a default, which turn Arrow
+arrays decoded with one schema version into the columns that all versions share.
 
-`resolution` chooses the steps. They are plain data, so two of them can be compared.
+The module `resolution` chooses the steps. They are plain data, so two of them can be compared.
 """
 
 from __future__ import annotations
@@ -28,9 +29,10 @@ from partitions.tools.tables.formats.selection import Selection, is_selected
 
 @dataclass(frozen=True)
 class ConversionStep:
-    """Converts an Arrow array of one schema version towards the table's form.
+    """The base class of operations, such as renaming fields, that convert an Arrow array decoded
+    with one schema version to the columns that all versions share.
 
-    This base class changes nothing.
+    This base class returns the array unchanged.
     """
 
     def type(self, kind: pa.DataType) -> pa.DataType:
@@ -42,7 +44,8 @@ class ConversionStep:
         return array
 
     def only(self, selection: Selection) -> ConversionStep:
-        """Return a version of this step that may omit the fields outside `selection`."""
+        """Return an equivalent conversion that may skip the fields which the query does not use,
+        that is, those outside `selection`."""
         return self
 
     def inputs(self) -> frozenset[str] | None:
@@ -55,7 +58,9 @@ SAME: Final = ConversionStep()
 
 @dataclass(frozen=True)
 class Ignore(ConversionStep):
-    """Discards a type of an unsampled schema version that conflicts with the sampled versions."""
+    """A step that contributes nothing to a column's type: its output type is null. It is used for a
+    schema version that no sampled record uses, where its type conflicts with that of the versions
+    in use."""
 
     def type(self, kind: pa.DataType) -> pa.DataType:
         return pa.null()
@@ -76,8 +81,8 @@ class Chain(ConversionStep):
 
 
 def chain(first: ConversionStep, second: ConversionStep) -> ConversionStep:
-    """Combine two steps into one, omitting a step that does nothing, so that results compare
-    equal."""
+    """Return a conversion step that applies `first` and then `second`. If one of them does nothing,
+    the other is returned alone, so that equivalent conversions compare equal."""
     return second if first == SAME else first if second == SAME else Chain(first, second)
 
 
@@ -128,7 +133,8 @@ class Branches(ConversionStep):
     branch."""
 
     sources: dict[str, tuple[tuple[str, ConversionStep], ...]]
-    """This maps each output branch to the input branches that feed it, each with its step."""
+    """Maps each branch of the resulting Avro union to the branches of the input union that are
+    converted into it, each with its conversion step."""
     is_single: bool
 
     def type(self, kind: pa.DataType) -> pa.DataType:
@@ -204,20 +210,26 @@ class Retype(ConversionStep):
         return self.kind
 
     def apply(self, array: pa.Array) -> pa.Array:
-        """Convert the array, but leave bytes until the final cast, as the user may want bytes."""
+        """Convert the array to the type `kind`. A binary array is returned unchanged, and only
+        converted by the later cast to the column's type, because the user may have asked for
+        bytes."""
         return array if pa.types.is_binary(array.type) else converted(array, self.kind)
 
 
 @dataclass(frozen=True)
 class KeepInteger(ConversionStep):
-    """Leaves integers unchanged where a Protobuf reader would wrap them to fit its newer type.
+    """Marks a Protobuf integer field whose type is narrower in the newest schema version. A
+    Protobuf reader would wrap values that do not fit, but the table keeps them as written.
 
-    The step only exists so that `kept_integers` can find the field for a warning.
+    The step changes nothing. It only exists so that `kept_integers` can find the field, and the
+    user can be warned.
     """
 
 
 def kept_integers(step: ConversionStep, path: Path = ()) -> Iterator[Path]:
-    """Yield the paths of the integer fields in a step's output that a `KeepInteger` step marks."""
+    """Yield the path of each field for which `step` contains a `KeepInteger`. These are Protobuf
+    integer fields whose values are kept as written, although the newest schema version has a
+    narrower type."""
     if isinstance(step, KeepInteger):
         yield path
     elif isinstance(step, ItemsStep):

@@ -32,14 +32,17 @@ def _with_unit(kind: pa.DataType, unit: str) -> pa.DataType:
 
 
 def cut(kind: pa.DataType) -> pa.DataType:
-    """Return a time type in microseconds, tagged to show that finer digits are dropped."""
+    """Return the time type `kind` with its unit changed to microseconds, and annotated
+    (`TypeTag.CUT`) so that the user is warned that finer digits are dropped."""
     return tagged(_with_unit(bare(kind), "us"), TypeTag.CUT)
 
 
 def for_duckdb(kind: pa.DataType) -> pa.DataType:
-    """Return microseconds in place of a nanosecond duration, which DuckDB would truncate silently.
+    """Replace a duration type in nanoseconds by one in microseconds, and return any other type
+    unchanged.
 
-    The type is tagged if digits are lost. Other types are returned unchanged.
+    DuckDB would truncate nanoseconds silently. If the values have such digits, the result is
+    annotated (`TypeTag.CUT`), so that the user is warned.
     """
     if not types.is_duration(bare(kind)) or bare(kind).unit != "ns":
         return kind
@@ -47,7 +50,9 @@ def for_duckdb(kind: pa.DataType) -> pa.DataType:
 
 
 def observed(array: pa.Array) -> pa.DataType:
-    """Return the type of these timestamps or durations, tagged if only some units can hold them."""
+    """Return the Arrow type of an array of timestamps or durations, annotated with the limits on
+    its unit: `TypeTag.FINE` if a value needs nanoseconds, or `TypeTag.FAR` if one is too large for
+    64 bits of nanoseconds."""
     kind, counts = array.type, array.view(pa.int64())
     if array.null_count == len(array):
         return kind
@@ -93,8 +98,9 @@ def parsed(texts: pa.StringArray, zone: str | None) -> pa.Array:
 
 
 def require_microseconds(number: object, location: str) -> None:
-    """Raise InvalidData unless a number for SQL's `timestamp` can only mean microseconds, or is
-    0."""
+    """Check a number in a field that the user has declared as SQL's `timestamp`, which does not say
+    its unit. Raises InvalidData unless the number is 0, or its size only makes sense as
+    microseconds since 1970."""
     if number and not (isinstance(number, int) and abs(number) in _SURELY_MICROSECONDS):
         raise InvalidData(
             f"{location} is {number!s:.40}, and SQL's `timestamp` does not give it a unit. "
