@@ -1,7 +1,7 @@
-"""The one HTTP client of the commands: for brokers' admin ports, and for schema registries.
+"""Sends the commands' HTTP requests, to brokers' admin ports and to schema registries.
 
-`http.client` limits the time of each read, and the size of the head. Here the whole response has a
-deadline, and the body a limit.
+Python's `http.client` limits only the time of each read and the size of the headers. This module
+adds a deadline for the whole response, and a limit on the size of its body.
 """
 
 from __future__ import annotations

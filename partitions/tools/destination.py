@@ -57,7 +57,8 @@ class CommandDestination(NamedTuple):
 
     addresses: tuple[Address, ...]
     origin: str
-    """This names the source of the addresses, such as a profile. It is empty for an argument."""
+    """This says where the addresses were configured, such as in a saved profile. It is empty if
+    they were given on the command line."""
     settings: dict[str, str]
     """For a cluster, these are the Kafka client settings without the addresses. For a key-value
     store, they are the profile's QUORATE_META variables."""
@@ -101,10 +102,11 @@ def registry_of(choice: ClusterChoice) -> CommandDestination:
 def _registry(
     choice: ClusterChoice, clusters: list[_Named], layers: list[ClientSettings]
 ) -> RegistrySettings:
-    """Collect the schema registry's URLs and settings from all sources.
+    """Collect the schema registry's URLs and settings from the command line, the environment, the
+    client's properties file and the saved profile.
 
-    The default URL is allowed only if the cluster is at the default address too, because the same
-    schema id means another schema in another cluster's registry.
+    The default URL is allowed only if the cluster is at the default address too. Otherwise records
+    could be decoded with another cluster's registry, where their schema ids mean other schemas.
     """
     settings = registries.taken_from(merged([each.settings for each in layers]))
     named = [(each.origin, each.settings.get(registries.URL, "")) for each in layers[::-1]]
@@ -196,13 +198,14 @@ def store_of(addresses: Sequence[str], profile_name: str | None) -> CommandDesti
 
 
 def has_profile() -> bool:
-    """Return whether a command without options would use a profile."""
+    """Return whether a command without options would use a profile (a cluster's saved address and
+    credentials), because QUORATE_PROFILE names one or one is set as current."""
     return (os.environ.get(PROFILE_VARIABLE) or profiles.current()) not in (None, profiles.NONE)
 
 
 def is_preset() -> bool:
-    """Return whether an environment variable may point a command without options at a cluster other
-    than the default."""
+    """Return whether an environment variable names bootstrap addresses or a client's properties
+    file. A command without options may then connect to a cluster other than the default one."""
     return any(map(os.environ.get, (BOOTSTRAP_VARIABLE, CLIENT_CONFIG_VARIABLE)))
 
 
@@ -230,8 +233,11 @@ def _usage(message: str) -> Failed:
 
 
 def _profile(given: str | None, *, implied: bool) -> tuple[profiles.Profile | None, bool]:
-    """Return the profile to use, and whether an option or QUORATE_PROFILE has named it. If neither
-    has, `implied` falls back to the current profile."""
+    """Load the profile (a cluster's saved address and credentials) that `given` or QUORATE_PROFILE
+    names. If neither names one and `implied` is set, load the user's current profile.
+
+    Return the profile or None, and whether it was named explicitly.
+    """
     chosen = (os.environ.get(PROFILE_VARIABLE) or None) if given is None else given
     name = profiles.current() if chosen is None and implied else chosen
     if name is None or name == profiles.NONE:

@@ -18,7 +18,8 @@ class Failed(Exception):
     """
 
     kind: ClassVar[str] = "failed"
-    """JSON output has this value as `error_kind`. Scripts may rely on it."""
+    """This names the class of failure for programs: a command's JSON output has it as `error_kind`.
+    Scripts may rely on its values."""
 
     def __init__(self, reason: str, advice: str = "") -> None:
         super().__init__(reason)
@@ -106,7 +107,7 @@ class PreconditionFailed(Failed):
 
 
 class Differs(Failed):
-    """A copy has finished, but the result differs from its source."""
+    """Restoring a backup or mirroring a cluster has left data that differs from its source."""
 
     kind = "differs"
 

@@ -36,7 +36,8 @@ def note(text: str) -> None:
 
 @contextmanager
 def waiting(text: str, after_s: float = SILENT_S) -> Iterator[threading.Timer]:
-    """Report `text` if the block takes longer than `after_s`."""
+    """Show `text` to the user if the body of the `with` statement is still running after `after_s`
+    seconds."""
     timer = threading.Timer(after_s, note, (f"quorate: {text}",))
     timer.daemon = True
     if _reports_waits:
@@ -57,8 +58,11 @@ class ProgressReporter:
         self._last = 0
 
     def look(self, count: int, more: str = "") -> None:
-        """Report `count` and its rate, if the interval has passed and the count has changed. Call
-        this as often as you like."""
+        """Show the user how many items are done (`count`) and at what rate, followed by `more`.
+
+        Nothing is shown until the reporting interval has passed and the count has changed, so this
+        may be called as often as you like.
+        """
         now = time.monotonic()
         if now - self._said < self._every_s or count == self._last:
             return

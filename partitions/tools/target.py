@@ -41,6 +41,10 @@ class Target:
 
 
 def step_s(usual_s: float, timeout_s: float) -> float:
-    """Return the timeout of one step, which is `usual_s` at the default `--timeout`. It grows in
-    proportion to a larger `timeout_s`, and never exceeds `timeout_s`."""
+    """Return the timeout for one short request within a command, given the user's `--timeout` as
+    `timeout_s`.
+
+    The result is `usual_s` at the default `--timeout`. It grows in proportion to a larger
+    `timeout_s`, and never exceeds `timeout_s`.
+    """
     return min(timeout_s, usual_s * max(1.0, timeout_s / DEFAULT_TIMEOUT_S))

@@ -34,13 +34,14 @@ T = TypeVar("T")
 ASK_S = 3.0
 """Each broker gets this many seconds to respond, at the default `--timeout`."""
 ROUNDS_MAX = 3
-"""Discovery queries the bootstrap brokers, the brokers that they list, and then any further brokers
-that the second round lists."""
+"""Brokers are discovered in at most this many rounds of queries. The first goes to the bootstrap
+addresses, and each later one to the new brokers that the previous responses list."""
 TELLS_LAG = 8
-"""A broker that supports this feature level reports lagging replicas, whatever the cluster's
-current level is."""
+"""A broker can report its lagging replicas if its release supports this feature level (like Kafka's
+`metadata.version`), even if the cluster still runs at a lower level."""
 TELLS_OUTAGES = 9
-"""A broker that supports this feature level reports which client requests it would refuse."""
+"""A broker can report which client requests it would refuse if its release supports this feature
+level (like Kafka's `metadata.version`)."""
 VOTERS, DRAINING = "controller.quorum.voters", "broker.drain.enable"
 
 
@@ -72,21 +73,27 @@ class BrokerView:
     warnings: tuple[str, ...] = ()
     """Each sentence describes a problem that the broker reports although it still works."""
     is_denied: bool = False
-    """The user may not describe the cluster, so the controller is unknown, and not missing."""
+    """This is True if the broker has denied the user permission to describe the cluster. A
+    `controller` of None then means that it is unknown, and not that the cluster has none."""
     node: int | None = None
     """This is the id of the broker that has responded, or None if it does not report its id."""
     stores_nothing: bool = False
     outages: tuple[str, ...] = ()
     """Each sentence describes a kind of client request that the broker would refuse now."""
     degradations: tuple[str, ...] = ()
-    """Each sentence describes something that is missing although clients are still served."""
+    """Each sentence describes a problem that the broker reports, and that degrades the cluster
+    without making client requests fail."""
     hidden_topics: int = 0
     """This counts the topics that the user may not describe."""
     hidden: tuple[wire.metadata.MetadataResponsePartition, ...] = ()
-    """These are the partitions of the topics that the user may not describe."""
+    """These partitions belong to topics that the user may not describe. The broker reports them
+    without their topics' names, so that they count towards the cluster's health."""
     registered: Mapping[int, Address] = field(default_factory=dict)
-    """This has the addresses of all registered brokers, including fenced ones. It is filled only
-    when an address that no broker lists has failed to respond, to identify that address."""
+    """This has the addresses of all registered brokers by id, including fenced ones.
+
+    It is requested only if a bootstrap address does not respond and belongs to no running broker,
+    in order to find out whose address that is. Otherwise it is empty.
+    """
 
 
 Found = Mapping[Address, BrokerView | ClientError]
@@ -219,8 +226,8 @@ def _as_in_metadata(
 
 
 def _raise_if_silent(error: ClientError) -> None:
-    """Re-raise `error` if the broker did not respond. An error code or a malformed response is
-    ignored, because it only leaves one field of the view unknown."""
+    """Re-raise `error` if it means that the broker did not respond. If the broker has sent an error
+    code or a malformed response, return, so that the caller can go on with its other queries."""
     is_malformed = isinstance(error.__cause__, wire.MalformedFrame)
     if error.failure is not FailureStage.ERROR_CODE and not is_malformed:
         raise error

@@ -18,8 +18,11 @@ FEATURES_VERSIONS = range(3, 4)
 
 
 async def metadata(client: Client, to: Destination = ANY) -> wire.metadata.MetadataResponse:
-    """Return the running brokers and all topics. A leader without an epoch is only the broker's
-    guess, so its partition is reported as leaderless."""
+    """Request Metadata for the running brokers and all topics.
+
+    If the response names a partition's leader without a leader epoch, the responding broker has
+    only guessed that leader. Such a partition is returned as leaderless.
+    """
     response = await client.metadata(None, to)
     parts = [part for topic in response.topics for part in topic.partitions]
     guessed = [part for part in parts if part.leader_epoch < 0 <= part.leader_id]
@@ -51,7 +54,8 @@ async def brokers(client: Client, to: Destination = ANY) -> dict[int, Address]:
 
 
 class Levels(NamedTuple):
-    """The cluster's feature level, and the highest one that the queried broker supports."""
+    """Holds the cluster's feature level, and the highest one that the queried broker supports. Like
+    Kafka's `metadata.version`, the level says which formats the cluster may write."""
 
     present: int
     highest: int
@@ -72,8 +76,12 @@ async def levels(client: Client, to: Destination = ANY) -> Levels | None:
 
 
 async def _highest_of_all(client: Client) -> Levels:
-    """Return the cluster's feature level and the highest that any broker supports. Fail if there
-    seems nothing to raise, but an unresponsive broker might support more."""
+    """Return the cluster's current feature level (like Kafka's `metadata.version`), and the highest
+    that any broker supports.
+
+    Fail if the two are equal and some broker does not respond, because that broker might support a
+    higher level.
+    """
     found = await levels(client)
     if found is None:
         raise Failed(

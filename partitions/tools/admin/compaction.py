@@ -19,8 +19,8 @@ from partitions.tools.notices import note
 
 LOOK_S = 0.5
 SETTLE_S = 2.0
-"""For this many seconds after a request, a replica's error may still be that of an earlier
-compaction, so it does not end the wait."""
+"""After requesting a compaction, the command keeps waiting for at least this many seconds even if
+replicas report errors, because these may be left over from an earlier compaction."""
 DISABLED = "log.cleaner.enable is false on this broker"
 NOT_RUNNING = "unknown: this broker is not running"
 PREFIX = "quorate_partition_"
@@ -31,7 +31,8 @@ _METRICS = (
     "uncleanable",
 )
 _Told = Sequence[wire.describe_compaction.CompactedReplica] | str
-"""A broker's result is either its replicas, or a message that says why they are unknown."""
+"""Querying one broker gives the compaction states of its replicas, or else a message that says why
+these are unknown."""
 
 
 class CompactionRow(TypedDict):
@@ -58,7 +59,8 @@ class ReplicaState:
     """This is the ISO time at which the last compaction ended, or None if none has since the broker
     started."""
     requested_ms: int = 0
-    """This is the timestamp of the last compaction request that the replica has completed."""
+    """A user's request to compact a topic is identified by its timestamp. This is the timestamp of
+    the latest request that the replica has carried out."""
     error: str | None = None
     """This says why the replica cannot be compacted, or why its state is unknown."""
 

@@ -45,8 +45,8 @@ class ConfigOwner(NamedTuple):
 
     @property
     def is_one_broker(self) -> bool:
-        """Return whether the owner is a single broker. Only that broker can describe the settings
-        in its own file."""
+        """Return whether these are the settings of one particular broker. Only that broker can
+        describe the settings that come from its configuration file."""
         return self.kind == BROKER and bool(self.name)
 
 

@@ -29,13 +29,14 @@ Work = Callable[[Client, Address], Coroutine[Any, Any, T]]
 
 CLIENT_ID: Final = "quorate-cli"
 GREETING_S: Final = 1.0
-"""A bootstrap address that is silent for this long is tried after the others."""
+"""When a command connects, each bootstrap address first gets this many seconds to respond, before
+the next one is tried."""
 WHY_SILENT: Final = (
     "that has just started waits for a majority of the voters: its log says so. Peer and admin "
     "listeners never respond to clients"
 )
-"""This advice is shown when an address accepts connections but does not respond. Callers put the
-word "one", meaning a broker, before it."""
+"""This is the advice for an address that accepts connections but does not respond. It lacks its
+first word: callers prepend "one", which refers to a broker that their message has mentioned."""
 ADVICE: Final[Mapping[int, str]] = {
     ErrorCode.OFFSET_OUT_OF_RANGE: "`quorate topic describe TOPIC --offsets` shows the valid range",
     ErrorCode.UNKNOWN_TOPIC_OR_PARTITION: "`quorate topic list` lists the topics",
@@ -86,7 +87,8 @@ def connected(target: Target) -> Iterator[Client]:
 
 
 def complete(work: Coroutine[Any, Any, T]) -> T:
-    """Run a coroutine to its end, and return its result. It must use a client from `connected`."""
+    """Run a coroutine synchronously, without an event loop, and return its result. It may only
+    await the blocking client that `connected` provides."""
     return sockets.run(work)
 
 
@@ -113,8 +115,12 @@ def security(target: Target) -> Security:
 
 
 async def greet(client: Client) -> None:
-    """Contact a working broker first, so that a wrong address or password is reported before
-    anything changes. A broker that hangs, or whose machine is off, must not use up the timeout."""
+    """Fetch the list of brokers as a command's first request, so that a wrong address or password
+    is reported before anything changes.
+
+    Of several bootstrap addresses, one that responds is chosen first. So a broker that hangs, or
+    whose machine is off, does not use up the timeout.
+    """
     addresses = client.routes.in_turn()
     with waiting(f"waiting for a response from {','.join(map(str, addresses))}"):
         if len(addresses) > 1:
@@ -163,7 +169,8 @@ async def ask_each(
 
 
 def silent(addresses: Mapping[int, Address], answers: Mapping[int, object]) -> list[Failed]:
-    """Return a failure, with the broker's address, for each answer that is a ClientError."""
+    """Return a failure for each broker whose result in `answers` is a ClientError. Its message
+    names the broker's id and address."""
     return [
         retold(answer, f"broker {node} at {addresses[node]}: {told(answer)}")
         for node, answer in sorted(answers.items())
@@ -178,10 +185,12 @@ def silent(addresses: Mapping[int, Address], answers: Mapping[int, object]) -> l
 def doing(
     text: str, takes: str = "a majority of the voters", *, down: type[Failed] = Unreachable
 ) -> Iterator[None]:
-    """Prefix the block's errors with `text`, and report `text` if the block takes long.
+    """Describe the requests inside a `with` statement to the user, by a `text` such as "creating
+    topic x".
 
-    `takes` names what the cluster needs in order to respond. `down` is the error class for a broker
-    that cannot be reached.
+    A ClientError from them is raised as a Failed whose message has `text`; `down` is its class if a
+    broker cannot be reached. If they take long, the user is shown `text` together with `takes`,
+    which names what the cluster needs in order to respond.
     """
     try:
         with waiting(f"{text}: waiting for the response; it takes {takes}"):
@@ -246,8 +255,9 @@ def nobody_responds(errors: Sequence[ClientError], address_option: str = "--boot
 
 
 def failed_of(failures: list[Failed], asked: int) -> Failed:
-    """Summarize the failures among `asked` items. A single item keeps its own failure; otherwise
-    the message only counts them."""
+    """Build the one error to raise after a command has worked on `asked` items, such as topics, and
+    some have failed. With a single item, that is its own failure. Otherwise the message only says
+    how many have failed."""
     if asked == 1:
         return failures[0]
     kind = common_type(failures) if len(failures) == asked else Failed

@@ -19,7 +19,8 @@ DELAY_PREFIX: Final = "delay."
 """By default, a delay topic is named with this prefix and the name of its target topic."""
 TOPICS_PER_REQUEST: Final = 500
 LEADERS: Final = "the leaders of its partitions"
-"""Messages about a long wait name this as what a delay topic's response depends on."""
+"""When a request about a delay topic takes long, the user is told that the response needs these
+brokers."""
 _SIZE_LIMIT: Final = "max.message.bytes"
 
 
@@ -42,7 +43,8 @@ class DelayedRecord(NamedTuple):
 
     due_ms: int
     room: str
-    """This is the delay topic. The field is printed as JSON, so it keeps its released name."""
+    """This is the name of the delay topic that holds the record. "Room" is a former word for a
+    delay topic, which is kept because scripts may read this field in JSON output."""
     partition: int
     offset: int
     key: bytes | None
@@ -51,7 +53,8 @@ class DelayedRecord(NamedTuple):
 
 
 class RefusalRow(TypedDict):
-    """A delayed record that the target topic has refused."""
+    """Describes a record that a delay topic could not deliver when it was due, because its target
+    topic refused it."""
 
     offset: int
     due_ms: int
@@ -59,7 +62,8 @@ class RefusalRow(TypedDict):
 
 
 class DelayTotals(TypedDict):
-    """The counts of waiting, overdue and refused records in some partitions of delay topics."""
+    """Counts the records in some partitions of delay topics, which hold records until they are due:
+    those that are waiting, those that are overdue, and those that the target topic has refused."""
 
     waiting: int
     overdue: int
@@ -69,7 +73,8 @@ class DelayTotals(TypedDict):
 
 
 class DelayStateRow(DelayTotals):
-    """The counts of one partition of a delay topic, with its latest refused records."""
+    """Counts the waiting, overdue and refused records in one partition of a delay topic, and lists
+    the latest records that its target topic has refused."""
 
     room: str
     partition: int
@@ -77,10 +82,12 @@ class DelayStateRow(DelayTotals):
 
 
 async def all_delay_topics(client: Client, likely: Iterable[str] = ()) -> list[DelayTopic]:
-    """Return the delay topics whose settings the user may read.
+    """Return the cluster's delay topics, which hold records until they are due and then deliver
+    them to a target topic.
 
-    For the topics in `likely` and their `delay.` topics, the leaders are queried if the settings
-    are hidden. That only needs the permission to describe the topic.
+    They are recognized by their settings, so those whose settings the user may not read are missed.
+    The exceptions are each topic NAME in `likely` and `delay.NAME`: for these, a leader is asked
+    instead, which only needs the permission to describe the topic.
     """
     listed = {x.name: x for x in (await client.metadata()).topics if x.name and x.partitions}
     names = sorted(name for name in listed if not name.startswith("__"))
@@ -120,8 +127,12 @@ async def _target_of(client: Client, name: str) -> str:
 
 
 def belonging_to(delay_topics: Sequence[DelayTopic], name: str) -> list[DelayTopic]:
-    """Select the delay topic `name`, or else the delay topics that deliver to the topic `name`. The
-    one with the default name comes first, and orphans last."""
+    """Select the delay topic `name`, or else the delay topics that deliver their records to the
+    topic `name`.
+
+    `delay.NAME` comes first. Last come those whose target was an earlier, deleted topic of that
+    name.
+    """
     own = [each for each in delay_topics if each.name == name]
     before = [each for each in delay_topics if each.target == name]
     return own or sorted(before, key=lambda x: (x.is_orphan, x.name != DELAY_PREFIX + name))
@@ -187,7 +198,8 @@ async def create(
 
 
 async def checks_schemas(client: Client, topic: str) -> bool:
-    """Return whether the topic validates schemas. This is False if the user may not read that."""
+    """Return whether brokers validate the schemas of the topic's keys or values. Return False if
+    the user may not read the topic's settings."""
     keys = [f"confluent.{field}.schema.validation" for field in ("key", "value")]
     said = await configs.describe(client, ConfigOwnerType.TOPIC, [topic], keys, accept=ALL_ERRORS)
     return any(each.value == "true" for each in said.get(topic, {}).values())
@@ -228,8 +240,8 @@ async def states(client: Client, delay_topic: DelayTopic) -> list[DelayStateRow]
 
 
 def totals(rows: Sequence[DelayTotals]) -> DelayTotals:
-    """Add up the counts of several partitions, keeping the earliest due time and the first
-    problem."""
+    """Add up the record counts of several partitions of delay topics. The result also has the
+    earliest of their next due times, and the first problem that any of them reports."""
     times = [row["next_due_ms"] for row in rows if row["next_due_ms"] is not None]
     return {
         "waiting": sum(row["waiting"] for row in rows),

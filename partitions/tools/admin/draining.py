@@ -18,14 +18,16 @@ LOOK_S = 0.2
 
 
 class Leaderships(NamedTuple):
-    """The leaderships of a broker, as one broker of the cluster knows them."""
+    """Lists what one broker leads: its partitions, and possibly the metadata quorum. This is the
+    view of whichever broker was queried."""
 
     controller: bool
     """This says whether the broker leads the metadata quorum."""
     partitions: tuple[str, ...]
     """The broker leads these partitions, named as `topic-number`."""
     single: tuple[str, ...] = ()
-    """These led partitions have no other replica, so their leadership cannot move."""
+    """Of the partitions that the broker leads, these have only one replica, so no other broker can
+    become their leader."""
 
     @property
     def nothing(self) -> bool:
@@ -34,8 +36,8 @@ class Leaderships(NamedTuple):
 
     @property
     def stuck(self) -> bool:
-        """Return whether the broker still leads partitions, and none of its leaderships can
-        move."""
+        """Return whether draining can make no more progress, because the broker still leads
+        partitions, but only ones that have no other replica."""
         return bool(self.partitions) and self.partitions == self.single and not self.controller
 
     def __str__(self) -> str:
@@ -47,7 +49,8 @@ class Leaderships(NamedTuple):
 async def set_draining(
     client: Client, broker: int, *, on: bool = True, dry_run: bool = False
 ) -> None:
-    """Tell a broker to give up its leaderships, and the others to give it nothing new."""
+    """Set `broker.drain.enable` for a broker, or unset it if `on` is False. A draining broker hands
+    over its leaderships, and is given no new leaderships or replicas."""
     name = "broker.drain.enable"
     change = SettingChange("set", name, "true") if on else SettingChange("unset", name)
     await alter(client, ConfigOwner(BROKER, str(broker)), [change], validate_only=dry_run)
@@ -56,8 +59,8 @@ async def set_draining(
 async def drain(
     client: Client, broker: int, wait_s: float, *, dry_run: bool = False
 ) -> Leaderships:
-    """Drain a running broker; returns what it still leads after at most `wait_s`, or with `dry_run`
-    what it leads now."""
+    """Make a running broker hand over its leaderships, and wait up to `wait_s` for that. Return
+    what it still leads then. With `dry_run`, change nothing and return what it leads now."""
     up = await client.brokers()
     if broker not in up:
         there = await brokers(client)

@@ -57,9 +57,11 @@ Plan = Goal | Mapping[TopicPartition, Goal]
 
 LOCKED, REDELIVERED, BACKOFF = "locked", "redelivered", "backoff"
 METRICS_S = 3.0
-"""Each admin port gets this many seconds to deliver its metrics, at the default `--timeout`."""
+"""A broker gets this many seconds to respond to an HTTP request for its metrics. The limit grows
+with a `--timeout` above the default."""
 COORDINATOR = "its coordinator and the leaders of its partitions"
-"""Messages about a long wait name this as what a group's description depends on."""
+"""When a request about a group takes long, the user is told that the response needs these
+brokers."""
 
 
 class NoSuchGroup(NotFound):
@@ -75,7 +77,8 @@ async def listing(client: Client) -> tuple[list[ListedGroupSummary], list[Failed
 async def lags(
     client: Client, listed: Sequence[ListedGroupSummary]
 ) -> dict[str, int | Failed | None]:
-    """Return each group's total lag, the failure that hides it, or None if it has no lag to count.
+    """Return the total lag of each listed group. The value is a failure if the lag could not be
+    determined, and None if the group has no partition with a known lag.
 
     This turns the client's retries off, so that a missing leader does not hold up the list.
     """
@@ -101,8 +104,8 @@ async def lags(
 async def describe(client: Client, name: str, *, with_locks: bool = True) -> GroupDescription:
     """Describe a group of any type, with its members and offsets. Raises NoSuchGroup.
 
-    With `with_locks`, a share group's locked records are counted from the admin ports, which
-    blocks.
+    With `with_locks`, the records that a share group's members have acquired are counted too. That
+    takes blocking HTTP requests for the brokers' metrics.
     """
     with doing(f"describing group {name!r}", COORDINATOR, down=TimedOut):
         group = await descriptions.describe(client, name)
@@ -380,8 +383,12 @@ def _active(group: DescribedGroup) -> Failed:
 def _all_topics(
     name: str, group: DescribedGroup | None, current: Mapping[TopicPartition, int]
 ) -> list[TopicPartition]:
-    """Return the partitions with committed offsets. A streams group's repartition topics are left
-    out, because their records were derived from the old offsets."""
+    """Choose the partitions for an offset reset that names no topic: those in which the group has
+    committed offsets.
+
+    For a streams group, only its input topics count. The records in its repartition topics were
+    derived from the input at the old offsets.
+    """
     sources = (
         group.source_topics if group is not None and group.kind is GroupProtocol.STREAMS else None
     )

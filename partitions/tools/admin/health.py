@@ -21,10 +21,12 @@ Partitions = list[tuple[str, wire.metadata.MetadataResponsePartition]]
 """Each partition's metadata is paired with the name of its topic."""
 OK, DEGRADED, UNAVAILABLE = "ok", "degraded", "unavailable"
 UNKNOWN = "unknown"
-"""The verdict is unknown when every broker denies this user's requests."""
+"""The cluster's health is reported with this word when every broker denies the user's requests, so
+that nothing can be checked."""
 QUORUMS = {QUORUM_TOPIC: "the metadata quorum", STORE_TOPIC: "the store"}
 DENIED, UNSUPPORTED = "denied", "unsupported"
-"""A check is skipped if the user lacks a permission, or a broker runs an earlier release."""
+"""These are the causes for which a health check is skipped: the user lacks a permission, or a
+broker's release is too old to support the check."""
 OUT_OF_SERVICE = (
     "damaged or out of reach (its log says which, and the cure), or lost with a former directory"
 )
@@ -175,8 +177,12 @@ def is_quorate(view: BrokerView) -> bool:
 
 
 def _leaderless(main: BrokerView, rows: list[BrokerStatus], partitions: Partitions) -> list[str]:
-    """Return the partitions without a working leader. Without a controller, brokers keep naming the
-    last leader, so a partition that has lost its majority then counts as leaderless too."""
+    """Return the partitions without a working leader.
+
+    While the cluster has no controller, Metadata responses keep naming each partition's last
+    leader. So a partition then also counts as leaderless if half or more of its replicas are on
+    brokers that clients cannot use.
+    """
     is_outdated = is_quorate(main) and main.controller not in {row["id"] for row in rows} - {None}
     down = {row["id"] for row in rows if row["reason"] and is_outdated}
     return [
@@ -187,7 +193,8 @@ def _leaderless(main: BrokerView, rows: list[BrokerStatus], partitions: Partitio
 
 
 def _misdirected(brokers: Mapping[int, Address], views: Mapping[int, BrokerView]) -> dict[int, str]:
-    """Find the brokers whose advertised address may lead to another broker, with a reason each."""
+    """Find the brokers whose advertised address may be wrong, because another broker responds there
+    or advertises the same address. Return an explanation for each, by broker id."""
     reasons = {}
     for node, view in views.items():
         sharing = [other for other, at in brokers.items() if at == brokers[node] and other != node]
@@ -204,8 +211,12 @@ def _outages(
     partitions: Partitions,
     leaderless: set[str],
 ) -> list[str]:
-    """List why clients fail although their partitions have leaders: the outages that brokers
-    report, and those that only show when the views are combined."""
+    """Return a message for each reason why client requests fail although their partitions have
+    leaders.
+
+    Brokers report some reasons themselves. Others are inferred here from all responses: a leader is
+    unreachable, or no majority of a partition's replicas can store a write.
+    """
     unreachable = {row["id"] for row in rows if row["reason"]}
     stalled = {node for node, view in views.items() if view.stores_nothing}
     failing: dict[str, list[str]] = {}
@@ -222,8 +233,11 @@ def _outages(
 
 
 def _incomplete(views: Mapping[int, BrokerView], partitions: Partitions) -> list[str]:
-    """Return the partitions that lack a replica. A short ISR is ignored if the leader reports lag
-    itself, which is more recent, unless a replica is offline."""
+    """Return the under-replicated partitions, whose ISR is smaller than their replica list.
+
+    A partition is left out if it has no offline replica and its leader reports lagging replicas
+    directly, because that report is more recent than the ISR.
+    """
     telling = {node for node, view in views.items() if view.lagging is not None}
     return [
         f"{topic}-{p.partition_index}"
@@ -297,8 +311,8 @@ def store_views(found: Found) -> dict[int, store.BrokerStoreView]:
 
 
 def store_follows(found: Found) -> bool:
-    """Return whether the feature level lets the key-value store's members follow the voters of the
-    metadata quorum."""
+    """Return whether the embedded key-value store automatically adopts the metadata quorum's voters
+    as its own. That depends on the cluster's feature level (like Kafka's `metadata.version`)."""
     return any(view.levels and view.levels.present >= STORE_MEMBERS for view in _all(found))
 
 
@@ -315,7 +329,8 @@ def _all(found: Found) -> list[BrokerView]:
 
 
 def _most_reliable(views: Mapping[int, BrokerView], found: Found) -> BrokerView:
-    """Pick the controller's view, else that of a broker that knows the controller, else any."""
+    """Pick the broker whose description of the cluster is the most reliable: the controller, or
+    else a broker that knows the controller, or else any."""
     known = [*views.values(), *_all(found)]
     own = [view for node, view in views.items() if view.controller == node]
     return next(iter([*own, *(view for view in known if view.controller is not None), *known]))
@@ -405,7 +420,9 @@ def _quorum_lost(
 
 
 def _wrongly_advertised(found: Found, brokers: Mapping[int, Address]) -> list[str]:
-    """If a broker is unreachable, report the addresses that respond but are not advertised."""
+    """Return a hint for each address that responds although no broker advertises it, since
+    `advertised.listeners` may be wrong. There are hints only if some advertised address is
+    unreachable."""
     listed = set(brokers.values())
     if not any(isinstance(found.get(address), ClientError) for address in listed):
         return []

@@ -55,8 +55,12 @@ async def collect(client: Client, topics: Iterable[str]) -> list[LogDirRow]:
 
 
 async def require_all_topics_visible(client: Client, listed: Container[str]) -> None:
-    """Raise Denied if the running brokers hold topics that the user may not describe. Work on all
-    partitions of a broker would leave them out, and look complete."""
+    """Raise Denied if the running brokers hold topics that the user may not describe, and that are
+    therefore not in `listed`.
+
+    An operation on all partitions of a broker, such as draining it, would otherwise miss those
+    topics and still report success.
+    """
     addresses = await client.brokers()
     answers = await ask_each(client, addresses, step_s(ASK_S, client.timeout_s), ask)
     held = {topic for answer in answers.values() for topic, _ in sizes(answer)}

@@ -39,7 +39,8 @@ class Risk(NamedTuple):
     cause: str
     reason: str
     brokers: list[int]
-    """These brokers hold other replicas of the Raft group, and are down or lagging."""
+    """These brokers are down or lagging, and hold other replicas of the partition or quorum that is
+    at risk."""
 
 
 async def lagging(client: Client, address: Address) -> tuple[LaggingGroup, ...] | None:
@@ -59,9 +60,12 @@ async def lagging(client: Client, address: Address) -> tuple[LaggingGroup, ...] 
 
 
 async def risks(client: Client, broker: int, wait_s: float, *, strict: bool) -> list[Risk]:
-    """Wait up to `wait_s` until `broker` can stop safely, and return the Raft groups that still
-    need it. With `strict`, a group with too few replicas ends the wait, since waiting cannot
-    help."""
+    """Wait up to `wait_s` until `broker` can stop safely. Return the partitions and quorums that
+    might still stop accepting writes without it.
+
+    Those that have too few replicas to ever do without the broker are not waited for. With
+    `strict`, finding one of them ends the wait at once.
+    """
     if broker not in (there := await brokers(client)):
         raise no_broker(broker, there)
     due, told = client.network.now_s() + wait_s, 0
@@ -77,8 +81,8 @@ async def risks(client: Client, broker: int, wait_s: float, *, strict: bool) -> 
 
 
 async def _risks(client: Client, broker: int) -> list[Risk]:
-    """Request the Raft groups that need `broker`. If it is running, it is asked itself, because it
-    certainly knows all its groups."""
+    """Ask which partitions and quorums might stop accepting writes if `broker` stopped. A running
+    broker is asked about itself, because it certainly knows all its replicas."""
     to: Destination = NodeDestination(broker) if broker in await client.brokers() else ANY
     try:
         found = await _ask(client, to, NEEDING_TOPIC, broker)
@@ -106,8 +110,12 @@ async def _risks(client: Client, broker: int) -> list[Risk]:
 async def _ask(
     client: Client, to: Destination, name: str, number: int
 ) -> list[tuple[str, schema.ResponsePartitionData]] | None:
-    """Send DescribeQuorum for the pseudo-topic `name`. Return None if the broker does not support
-    that name, in which case it echoes the name in its response."""
+    """Send DescribeQuorum with a special topic `name`, which quorate's brokers take as a query
+    about several Raft groups, and return the partitions in the response.
+
+    Return None if the broker does not know that query. It then treats `name` as a topic, and echoes
+    it in the response.
+    """
     answer = await describe_quorum(client, to, name, number)
     if answer.error_code:
         raise ClientError.of(answer.error_code, answer.error_message or "it cannot be described")

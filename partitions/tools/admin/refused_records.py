@@ -18,8 +18,12 @@ NOT_KEPT: Final = "is not kept"
 
 
 class Kept(NamedTuple):
-    """A delayed record that its target has refused. `record.offset` is the offset that its producer
-    was given, and `stored_at` is where the delay topic stores it now."""
+    """A record that a delay topic could not deliver when it was due, because the target topic
+    refused it.
+
+    The delay topic keeps such records. `record.offset` is the offset at which it was first produced
+    there, and `stored_at` is the offset at which it is stored now.
+    """
 
     record: DelayedRecord
     reason: str
@@ -27,7 +31,8 @@ class Kept(NamedTuple):
 
 
 class RefusedOutcome(TypedDict):
-    """What has become of a refused record that was retried or dropped."""
+    """The result of retrying or discarding one record that a delay topic could not deliver to its
+    target topic. `room` is the delay topic's name."""
 
     room: str
     partition: int
@@ -39,7 +44,8 @@ class RefusedOutcome(TypedDict):
 async def listed(
     client: Client, partitions: Iterable[tuple[str, int]], limit: int, *, with_contents: bool = True
 ) -> list[Kept]:
-    """Return the first `limit` refused records of these partitions of delay topics."""
+    """Return up to `limit` records that these partitions of delay topics could not deliver, because
+    their target topics refused them."""
     found: list[Kept] = []
     for delay_topic, partition in partitions:
         for each in await _kept_in(
@@ -56,8 +62,12 @@ async def listed(
 async def _kept_in(
     client: Client, delay_topic: str, partition: int, limit: int, with_contents: bool
 ) -> list[wire.list_refused.KeptRecord]:
-    """Request a partition's refused records. A leader of release 857b1237 only names its latest
-    refusals, without their contents."""
+    """Request the records that a delay topic's partition could not deliver, because the target
+    topic refused them.
+
+    A leader with an old release (commit 857b1237) lacks that request. It reports only its latest
+    such records, without their contents.
+    """
     try:
         return await delays.refused(
             client, delay_topic, partition, with_contents=with_contents, limit=limit
@@ -74,7 +84,8 @@ async def _kept_in(
 
 
 async def offsets_in(client: Client, delay_topic: str, partition: int) -> list[int]:
-    """Return the offsets of a partition's refused records, in the order in which they were due."""
+    """Return the offsets of the records that a delay topic's partition could not deliver because
+    its target topic refused them, ordered by their due times."""
     found = await delays.refused(client, delay_topic, partition)
     return [each.offset for each in sorted(found, key=lambda each: each.due_time)]
 
@@ -92,7 +103,8 @@ async def retry(
 async def drop(
     client: Client, delay_topic: str, partition: int, offsets: Sequence[int]
 ) -> list[RefusedOutcome]:
-    """Discard refused records for good, and return the outcome of each."""
+    """Permanently discard the records at `offsets` that a delay topic keeps because its target
+    topic refused them. Return the outcome for each offset."""
     dropped = await delays.drop(client, delay_topic, partition, offsets)
     return rows_of(delay_topic, partition, offsets, dict.fromkeys(dropped, DROPPED))
 
@@ -100,7 +112,8 @@ async def drop(
 def rows_of(
     delay_topic: str, partition: int, offsets: Sequence[int], outcomes: dict[int, str]
 ) -> list[RefusedOutcome]:
-    """Build a result row for each offset. One that `outcomes` lacks is reported as not kept."""
+    """Build an output row for each offset that the user wanted to retry or discard in a delay
+    topic. An offset that is missing from `outcomes` is reported as having no undelivered record."""
     return [
         {
             "room": delay_topic,

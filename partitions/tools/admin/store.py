@@ -23,7 +23,8 @@ class BrokerStoreView(NamedTuple):
     voters: tuple[int, ...] = ()
     learners: tuple[int, ...] = ()
     serving: frozenset[int] = frozenset()
-    """The broker can reach these members, and their replicas are intact."""
+    """These are the node ids of the key-value store's members that the reporting broker can reach,
+    and whose replicas are intact."""
     damage: str = ""
     """This says why the broker's own replica is offline, and is empty if it is not."""
 
@@ -78,8 +79,12 @@ def document(view: BrokerStoreView | None) -> StoreStatus | None:
 def problems(
     views: Mapping[int, BrokerStoreView], voters: Collection[int] | None, *, follows: bool
 ) -> list[str]:
-    """List the key-value store's problems. `voters` are the metadata quorum's, and `follows` says
-    whether the feature level lets the store adopt them as its own voters."""
+    """Return a message for each problem of the brokers' embedded key-value store, such as a damaged
+    replica or a missing leader.
+
+    The store should have the same voters as the metadata quorum, which are in `voters`. `follows`
+    says whether the cluster is upgraded far enough for the store to adopt them automatically.
+    """
     view = best(views)
     if view is None:
         return []
@@ -109,8 +114,12 @@ def problems(
 def obstacle(
     broker: int, views: Mapping[int, BrokerStoreView], voters: Collection[int], *, follows: bool
 ) -> str:
-    """Say why the key-value store still needs a broker that has left the metadata quorum's
-    `voters`. Return "" if the store can do without it."""
+    """Say why the embedded key-value store's Raft group still needs `broker`, which has already
+    left the metadata quorum. Return "" if the store can do without it.
+
+    `voters` are the metadata quorum's, and `follows` says whether the store adopts them
+    automatically.
+    """
     view = best(views)
     if view is None or broker not in view.voters:
         return ""

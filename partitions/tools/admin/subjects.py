@@ -11,8 +11,9 @@ from partitions.errors import ErrorCode
 
 
 async def final_topic(client: Client, topic: str) -> str:
-    """Return the topic in which the records of this one arrive: itself, unless it is a delay
-    topic."""
+    """Return the topic in which records produced to `topic` end up. That is `topic` itself, unless
+    it is a delay topic, which forwards due records to a target; a chain of targets is followed to
+    its end."""
     passed = {topic}
     while (target := await _target_of(client, topic)) and target not in passed:
         passed.add(topic := target)

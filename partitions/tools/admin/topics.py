@@ -26,7 +26,8 @@ from partitions.tools.target import step_s
 
 
 class TieringStop(TypedDict):
-    """Why the uploads of a partition have stopped, and which stored offsets are in the way."""
+    """Says why a partition's leader has stopped uploading to the object store. `start` and `end`
+    are the offsets of the stored objects that conflict with its log."""
 
     reason: str
     start: int
@@ -98,8 +99,9 @@ async def partition_rows(client: Client, names: Sequence[str]) -> list[Partition
 
 
 async def add_offsets(client: Client, rows: list[PartitionRow]) -> list[Failed]:
-    """Add the first and next offsets to the rows, and return the failures. An offset is None if its
-    leader does not respond, and that partition is not requested a second time."""
+    """Add each partition's log start offset and end offset to its row, and return the failures.
+    If a leader does not respond, the offset is None, and no second request is sent for that
+    partition."""
     failures: dict[TopicPartition, Failed] = {}
     wanted = [TopicPartition(row["topic"], row["partition"]) for row in rows]
     for time in (EARLIEST, LATEST):
@@ -116,8 +118,8 @@ async def add_offsets(client: Client, rows: list[PartitionRow]) -> list[Failed]:
 
 
 async def add_sizes(client: Client, rows: list[PartitionRow]) -> None:
-    """Add `bytes`, the partition's size on its leader's disk, to the rows. Where that is None,
-    `unknown` has the kind of the error."""
+    """Set `bytes` in each partition's row to the partition's size on its leader's disk. If the size
+    cannot be determined, it is None, and `row["unknown"]["bytes"]` has the kind of the error."""
     led: dict[int, list[TopicPartition]] = {}
     for row in rows:
         if row["leader"] is not None and row["leader"] in client.routes.brokers:
@@ -151,8 +153,8 @@ async def _sizes(
 
 
 async def add_settings(client: Client, rows: list[PartitionRow]) -> None:
-    """Add `settings`, the topic's own overrides, to the rows. Where that is None, `unknown` has the
-    kind of the error."""
+    """Set `settings` in each partition's row to its topic's configuration overrides. If these
+    cannot be read, it is None, and `row["unknown"]["settings"]` has the kind of the error."""
     names = dict.fromkeys(row["topic"] for row in rows)
     answers = await client.gather(
         {name: configs.given(client, configs.TOPIC, [name], ANY) for name in names}

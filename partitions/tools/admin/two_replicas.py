@@ -1,5 +1,5 @@
-"""Warns about topics with two replicas: a usual choice in Kafka, but no majority survives one
-loss."""
+"""Warns about topics with two replicas. That is a usual choice in Kafka, but here a partition needs
+a Raft majority, so it becomes unavailable when either replica is lost."""
 
 from __future__ import annotations
 
@@ -13,10 +13,12 @@ from partitions.tools.notices import note
 
 
 async def warning(client: Client, names: Sequence[str], factor: int = -1) -> str | None:
-    """Return a warning if any of the topics has two replicas, or else None.
+    """Return a warning if any of the newly created topics has two replicas, or else None. With two
+    replicas, Raft cannot tolerate the loss of either.
 
-    With the `factor` -1, the actual factor is requested from a broker. A failure of that request is
-    ignored, because the topics have already been created.
+    `factor` is the replication factor that was requested. For -1, the cluster's default, the actual
+    one is requested from a broker. A failure of that request is ignored, because the topics have
+    already been created.
     """
     with suppress(ClientError):
         found = list(names) if factor == 2 else []

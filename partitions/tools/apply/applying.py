@@ -57,13 +57,15 @@ def apply_declarations(
 
 
 class _Run:
-    """Takes steps, and reports each change and each warning once."""
+    """Carries out the changes that `quorate apply` has planned, and reports each change and each
+    warning only once, even if it is retried."""
 
     def __init__(self, on_change: Callable[[Difference], object], dry_run: bool) -> None:
         self._on_change, self._dry_run = on_change, dry_run
         self.changes: set[Difference] = set()
-        """These changes were reported. Their former values are dropped, since another run may alter
-        them."""
+        """This has the changes that were already reported to the user. They are stored without the
+        old value, which a concurrent `quorate apply` may alter, so that a retried change is
+        recognized."""
         self._warnings: set[str] = set()
 
     def take(self, steps: Sequence[ApplyStep]) -> None:
@@ -89,11 +91,12 @@ def _take(take: Callable[[], object], location: str) -> None:
 def _verify(
     client: Client, compare: Callable[[], list[ApplyStep]], run: _Run, wait_s: float
 ) -> None:
-    """Wait until the cluster matches the declarations, and the new partitions have leaders.
+    """Wait until the cluster matches the file of `quorate apply`, and the new partitions have
+    leaders.
 
-    A difference may remain because a broker lags, or because a concurrent run with another file
-    has, say, created a topic with fewer partitions. So it gets some time to go away, and then its
-    step is taken again.
+    A difference may remain because a broker lags, or because a concurrent `quorate apply` with
+    another file has, say, created a topic with fewer partitions. A difference that does not go away
+    by itself after a while is applied again.
     """
     now_s = client.network.now_s
     deadline, taken_s, retakes = now_s() + wait_s, now_s(), 0

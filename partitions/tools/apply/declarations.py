@@ -77,9 +77,10 @@ class Difference(NamedTuple):
 
 
 class ApplyStep(NamedTuple):
-    """One idempotent operation of `quorate apply`, with the differences that it removes.
+    """One idempotent operation of `quorate apply`, such as creating a topic. Calling `take`
+    performs it, which removes the listed `differences` between the file and the cluster.
 
-    A step without `take` only carries a `warning`, about a difference that cannot be removed.
+    If `take` is None, there is only a `warning`, about a difference that cannot be removed.
     """
 
     location: str

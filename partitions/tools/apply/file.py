@@ -188,8 +188,11 @@ class _Table:
     def options(
         self, names: Mapping[str, str], definition_of: Callable[[str], ConfigDef]
     ) -> dict[str, str]:
-        """Validate the keys that `names` maps to settings, and return their values without units,
-        by setting name."""
+        """Read and validate the keys of this TOML table that are short names for settings. `names`
+        maps each such key to its setting.
+
+        Return the values by setting name, with amounts such as "30s" converted to plain numbers.
+        """
         found = {}
         for key in [each for each in names if each in self.values]:
             with self.checking(key):

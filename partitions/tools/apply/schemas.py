@@ -36,15 +36,15 @@ class SchemaComparison:
         self._client = client
         self._declared = {each.subject: each for each in declared}
         self._versions: dict[str, int | None] = {}
-        """This maps each subject to the version that has its declared schema, or to None until it
-        is registered."""
+        """This maps each declared subject to the registry's version number of its declared schema.
+        The value is None while that schema is not registered."""
         self._texts: dict[str, dict[str, str]] = {}
-        """For each new schema's subject, this has the texts of its direct and indirect
-        references."""
+        """For each subject whose declared schema is not registered yet, this has the texts of all
+        schemas that it refers to, directly or indirectly, by reference name."""
 
     def steps(self) -> Iterator[ApplyStep]:
-        """Yield the missing steps. A subject's compatibility level is set before its schema is
-        registered."""
+        """Yield the changes that make the schema registry match the declared schemas. A subject's
+        compatibility level is set before its schema is registered."""
         for subject, schema in self._declared.items():
             with at(schema.location):
                 level = schema.compatibility or self._client.level(subject)
@@ -92,8 +92,8 @@ class SchemaComparison:
             return []
 
     def _unregistered(self, schema: DeclaredSchema) -> dict[str, str]:
-        """Return the subjects of the schema's references that this run has yet to register, by
-        name."""
+        """Find the references of `schema` to other declared schemas that are not registered yet.
+        Return a mapping from each such reference's name to its subject."""
         return {
             name: subject
             for name, (subject, version) in schema.references.items()
@@ -101,8 +101,8 @@ class SchemaComparison:
         }
 
     def _entry(self, schema: DeclaredSchema) -> SchemaEntry:
-        """Build the registry's form of a schema, with only the references that are already
-        registered."""
+        """Convert a declared schema to the form that a schema registry takes. References to
+        declared schemas that are not registered yet are left out."""
         references, later = [], self._unregistered(schema)
         for name, (subject, version) in schema.references.items():
             if name not in later:

@@ -1,4 +1,5 @@
-"""Compares declared groups, topics and delay topics with a cluster, which validates each step."""
+"""Compares the groups and topics that a file of `quorate apply` declares with those of a cluster,
+and yields the changes to make. The cluster validates each change beforehand."""
 
 from __future__ import annotations
 
@@ -36,15 +37,18 @@ LAG_S: Final = 5.0
 
 
 class TopicComparison:
-    """Compares the declared groups and topics with the cluster's current state, once. Each
-    resulting step also succeeds if another run has taken it in the meantime."""
+    """Compares the groups and topics that a file of `quorate apply` declares with one snapshot of
+    the cluster.
+
+    Each resulting change also succeeds if a concurrent `quorate apply` has made it in the meantime.
+    """
 
     def __init__(self, client: Client, declared: Declarations) -> None:
         self._client, self._declared = client, declared
         self._present = complete(described(client))
         self._counts = {name: len(partitions) for name, partitions in self._present.items()}
-        """This is each topic's partition count after the steps so far; -1 is the cluster's
-        default."""
+        """This maps each topic to the partition count that it will have after the changes planned
+        so far. -1 stands for the cluster's default."""
         self._own = self._settings(GROUP, declared.groups)
         self._own |= self._settings(TOPIC, [x for x in declared.topics if x.name in self._present])
         has_delay_topics = any(each.target for each in declared.topics)
@@ -55,8 +59,11 @@ class TopicComparison:
         }
 
     def steps(self) -> Iterator[ApplyStep]:
-        """Yield the missing steps. Groups come first, so that no worker of a queue starts with the
-        default settings."""
+        """Yield the changes that make the cluster's groups and topics match the declared ones.
+
+        Groups' settings come before the topics' creation, so that no share consumer starts reading
+        a new topic with the default settings.
+        """
         for group in self._declared.groups:
             with at(group.location):
                 yield from self._altering(ConfigOwner(GROUP, group.name), group)
@@ -97,8 +104,12 @@ class TopicComparison:
         return self._counts[delay_topic.target]
 
     def _require_delay_topics(self) -> None:
-        """Fail unless the feature level allows delay topics. This is checked here because the
-        cluster cannot validate a delay topic whose target does not exist yet."""
+        """Fail unless the cluster is upgraded far enough to support delay topics, which hold
+        records until they are due and then deliver them to a target topic.
+
+        This is checked here because the cluster cannot validate a delay topic whose target does not
+        exist yet.
+        """
         if self._levels is None:
             raise Failed(
                 "this cluster has no delay topics: they need brokers of quorate at feature level "

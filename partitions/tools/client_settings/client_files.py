@@ -47,8 +47,12 @@ _OF_RPK: Final = {
 """These `-X` names of rpk are refused with a pointer to ours. If `brokers` were ignored, the
 command would go to another cluster."""
 _OF_COMMANDS: Final = ("enable.auto.commit", "transactional.id", "enable.partition.eof")
-"""These settings are ignored in a file. With an application's values, a command would commit the
-application's offsets, fence its producer, or never see the end of a partition."""
+"""Commands ignore these settings in a client's properties file, which may be shared with an
+application.
+
+With the application's values, a command would commit the application's offsets, fence its
+transactional producer, or never see the end of a partition.
+"""
 _NAMES_SHOWN: Final = 20
 _NAME_CHARACTERS_MAX: Final = 80
 
@@ -105,10 +109,12 @@ def _of_librdkafka(text: str) -> list[Property]:
 
 
 def translated(given: Sequence[Property], origin: str, *, typed: bool = False) -> ClientSettings:
-    """Validate the settings' names, and translate Java's to librdkafka's. Raises InvalidFile.
+    """Validate the names of client settings, and translate those of Java's clients to librdkafka's.
+    Raises InvalidFile.
 
-    `typed` means that they were given with `-X`. Unknown names are then passed on for the client to
-    refuse, instead of being ignored. A setting without a line number has the line 0.
+    `typed` means that the settings were given with `-X`, and not in a file. Unknown names are then
+    passed on for the client to refuse, instead of being ignored. A setting that is not from a file
+    has the line number 0.
     """
     found: dict[str, str] = {}
     ignored = []
@@ -161,8 +167,9 @@ def _known() -> frozenset[str]:
 
 
 def _near(name: str, value: str, beside: set[str]) -> str | None:
-    """Return the guarded setting that `name` was probably meant to be, or None. `beside` has all
-    names from the same source."""
+    """If the unknown setting `name` looks like a misspelling of an address or security setting
+    (`GUARDED`), return that setting's name, and otherwise None. `beside` has all names from the
+    same file or command line."""
     if name.startswith(registries.PREFIX):
         return None
     guarded = {_letters(each): each for each in GUARDED}

@@ -28,7 +28,8 @@ class Profile(NamedTuple):
     settings: dict[str, str]
     """These are the Kafka client's settings, including `bootstrap.servers`."""
     meta: dict[str, str]
-    """These are the key-value store client's settings, named as variables such as QUORATE_META."""
+    """These are the settings with which `quorate meta` connects to a key-value store. Their keys
+    are the names of the equivalent environment variables, such as QUORATE_META."""
 
 
 def directory() -> Path:

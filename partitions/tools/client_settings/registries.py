@@ -8,7 +8,8 @@ from typing import Final, NamedTuple
 VARIABLE: Final = "QUORATE_SCHEMA_REGISTRY"
 DEFAULT_URL: Final = "http://127.0.0.1:8081"
 DEFAULT_ORIGIN: Final = "the default"
-"""Messages give this as the origin of `DEFAULT_URL`, in place of an option or a file."""
+"""Messages say where a schema registry's URL was configured, such as in an option or a file. They
+use these words if it was not configured, and `DEFAULT_URL` is used."""
 PREFIX: Final = "schema.registry."
 URL: Final = f"{PREFIX}url"
 USER_INFO: Final = "basic.auth.user.info"
@@ -28,12 +29,12 @@ class RegistrySettings(NamedTuple):
     file and the profile."""
 
     named: tuple[tuple[str, str], ...] = ()
-    """Each pair has a source and the URLs that it names. They are validated only if a registry is
-    needed."""
+    """Each pair has a place that configures the schema registry, such as a file or an environment
+    variable, and the URLs given there. They are validated only if the command needs a registry."""
     settings: tuple[tuple[str, str], ...] = ()
     is_default: bool = False
-    """This is True if no source names a registry, and the cluster is at the address of
-    `quorate dev`."""
+    """This is True if the registry's default URL applies: no URL is configured anywhere, and the
+    cluster is at the local address of `quorate dev`."""
 
 
 def name_of(written: str, renamed: Mapping[str, str]) -> str | None:

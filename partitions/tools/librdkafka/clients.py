@@ -46,10 +46,10 @@ _silent.propagate = False
 
 
 def reach(target: Target) -> None:
-    """Return if any bootstrap address accepts a connection, else raise Unreachable.
+    """Check that some bootstrap address accepts a connection, or raise Unreachable.
 
-    With settings of TLS or authentication, the broker also has to accept these: librdkafka would
-    retry until the time-out, and not say why.
+    If TLS or authentication is configured, also check that the broker accepts these settings. With
+    wrong ones, librdkafka would retry until the timeout, and not say why.
     """
     errors = []
     with connecting.connected(replace(target, client_settings=())) as client:

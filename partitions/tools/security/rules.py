@@ -62,7 +62,8 @@ def _exposed(endpoint: Endpoint | None) -> bool:
 
 
 def _requires_certificates(settings: BrokerSettings, listener: str) -> bool:
-    """Return whether the listener ADMIN, ETCD or STORE admits only clients with a certificate."""
+    """Return whether a listener admits only clients with a TLS certificate. `listener` is ADMIN
+    (the HTTP port), or ETCD or STORE (the ports of the embedded key-value store)."""
     tls = settings.security_protocols.get(listener) == "SSL"
     return tls and settings.of_listener(listener, "ssl.client.auth") == "required"
 
@@ -82,7 +83,8 @@ def _peers(broker: BrokerFacts, _: datetime) -> Open:
 
 
 def _has_open_peers(settings: BrokerSettings) -> bool:
-    """Return whether other machines can reach the peer port, and it has no TLS."""
+    """Return whether the port on which brokers talk to each other is reachable from other machines
+    and has no TLS."""
     tls = settings.values["security.inter.broker.protocol"] == "SSL"
     return _exposed(settings.peer_listener) and not tls
 

@@ -40,7 +40,8 @@ _TAKEN_OVER: Final = (
 
 
 def journal_permission(topic: str) -> str:
-    """Name the permission that a user needs to write the replay journal of a dead-letter topic."""
+    """Name the permission that a user needs to store which records of the dead-letter topic `topic`
+    were sent back. That progress is kept in the committed offsets of consumer groups."""
     return f"READ on the groups with the prefix {REPLAY_GROUP}{topic}"
 
 
@@ -53,7 +54,9 @@ def _denied(topic: str) -> Denied:
 async def _texts(
     client: Client, group: str
 ) -> dict[TopicPartition, offsets.CommittedPosition] | None:
-    """Return the offsets of a group that have entries, or None if the user may not describe it."""
+    """Return those committed offsets of a consumer group that have metadata, which is where a
+    replay of dead letters stores its progress. Return None if the user may not describe the
+    group."""
     try:
         committed = await offsets.committed(client, group)
     except ClientError as error:
@@ -66,8 +69,12 @@ async def _texts(
 async def _chain(
     client: Client, partition: TopicPartition, text: str, *, exact: bool
 ) -> list[JournalEntry]:
-    """Decode the journal entry `text` and the chain of pages before it, oldest first. If the chain
-    is broken, fail with `exact`, and otherwise return the readable part."""
+    """Decode a replay's stored progress in one partition: the entry `text`, and the linked list of
+    older entries (pages) that it refers to. Return them oldest first.
+
+    If an entry is missing or damaged, fail if `exact` is set, and otherwise return the newer
+    entries that could be read.
+    """
     group, entries = REPLAY_GROUP + partition.topic, list[JournalEntry]()
     while entry := decode_entry(text):
         entries.insert(0, entry)
@@ -90,10 +97,11 @@ async def _chain(
 async def unsent_dead_letters(
     client: Client, topic: str, *, exact: bool = False
 ) -> dict[TopicPartition, Unsent]:
-    """Read the replay journal, and return the unsent dead letters of each partition of `topic`.
+    """Return the offsets in each partition of the dead-letter topic `topic` that have not been sent
+    back, according to the progress that earlier replays have stored.
 
-    Dead letters whose journal entries cannot be read count as unsent. With `exact`, a journal that
-    is only partly readable is an error.
+    Dead letters whose progress cannot be read count as unsent. With `exact`, progress that is only
+    partly readable is an error.
     """
     partitions = await existing(client, [PartitionSelection(topic, ())])
     texts = await _texts(client, REPLAY_GROUP + topic) or {}
@@ -108,7 +116,8 @@ async def unsent_dead_letters(
 
 
 class ReplayJournal:
-    """Writes the journal in which a replay records its progress through one dead-letter topic."""
+    """Stores which records of one dead-letter topic have been sent back, in the metadata of a
+    consumer group's committed offsets."""
 
     def __init__(self, client: Client, topic: str) -> None:
         self._client = client
@@ -116,7 +125,8 @@ class ReplayJournal:
         self._member = offsets.CommittingMember()
 
     async def open(self) -> None:
-        """Join the journal's group as its static member, which fences all earlier replays."""
+        """Join the consumer group whose offsets store the progress of dead-letter replays. All
+        replays use the same static instance id, so this fences the commits of earlier ones."""
         joining = wire.join_group.JoinGroupRequest(
             group_id=self._group,
             session_timeout=SESSION_MS,
@@ -138,7 +148,8 @@ class ReplayJournal:
         await self._ask(self._group, syncing, range(3, 5))
 
     async def write(self, partition: TopicPartition, unsent: Unsent) -> None:
-        """Store a partition's unsent dead letters, and the batch in flight, in the journal."""
+        """Store which of a partition's dead letters are still unsent, and which batch is about to
+        be produced, by committing that as the metadata of an offset."""
         former_pages = set(unsent.pages)
         *pages, newest = unsent.take_entries()
         # Write the new pages, then the entry that refers to them, and only then clear the old
@@ -151,8 +162,9 @@ class ReplayJournal:
             await self.clear(partition, page)
 
     async def clear(self, partition: TopicPartition, page: str = "") -> None:
-        """Remove a partition's journal entry, or one page. Brokers let a group without entries
-        expire."""
+        """Erase a replay's stored progress for a partition, or with `page` one older part of it, by
+        committing the offset -1 with empty metadata. Brokers let a group expire once all its
+        progress is erased."""
         await self._commit(partition, -1, "", page)
 
     async def _commit(
@@ -165,7 +177,8 @@ class ReplayJournal:
         await self._ask(group, request, range(7, 10))
 
     async def close(self) -> None:
-        """Leave the group, which would otherwise happen when the session ends."""
+        """Leave the consumer group that stores the replay's progress. Errors are ignored, because
+        the membership also ends with its session timeout."""
         member = wire.leave_group.MemberIdentity(
             member_id=self._member.member, group_instance_id=_NAME
         )

@@ -1,4 +1,5 @@
-"""Finds queues by the settings of share groups, and by what these groups read."""
+"""Finds a cluster's queues. A queue is a topic, a share group that reads it, and the dead-letter
+topic that the group's settings name."""
 
 from __future__ import annotations
 
@@ -96,11 +97,12 @@ async def all_queues(client: Client, topics: Collection[str]) -> list[ShareQueue
 
 
 async def find_queue(client: Client, name: str) -> ShareQueue:
-    """Resolve a queue's name, TOPIC or TOPIC:GROUP. Raises NotFound, or Invalid if it is ambiguous.
+    """Find a queue's topic, share group and dead-letter topic by its name, TOPIC or TOPIC:GROUP.
+    Raises NotFound, or Invalid if the name is ambiguous.
 
-    For TOPIC alone, the group of the same name wins if it has settings of its own. Next comes the
-    only group that reads the topic and has a dead-letter topic. If there is none, the names that
-    `quorate queue create` would choose are assumed.
+    For TOPIC alone, the group with the topic's name is chosen if it has settings of its own. Next
+    comes the only group that reads the topic and has a dead-letter topic. If there is none, the
+    names that `quorate queue create` would choose are assumed.
     """
     topic, _, group = name.partition(":")
     topics = await require_queue(client, topic)
@@ -124,8 +126,8 @@ async def find_queue(client: Client, name: str) -> ShareQueue:
 
 
 async def require_queue(client: Client, *names: str) -> set[str]:
-    """Fail unless a topic exists for each of `names`, and return the names of all visible
-    topics."""
+    """Fail unless each of the queues in `names` has a topic of that name. Return the names of all
+    topics that the user may describe."""
     topics = {topic.name for topic in (await client.metadata()).topics if topic.name}
     for name in names:
         if name not in topics:

@@ -25,7 +25,8 @@ from partitions.tools.admin.queues.lookup import (
 
 
 class Stays(Exception):
-    """A dead letter cannot be sent back, and stays in its topic. The message gives the reason."""
+    """A dead letter cannot be sent back to the topic that it came from, and remains in the
+    dead-letter topic. The exception's message gives the reason."""
 
 
 class OutOfReach(Stays):
@@ -34,7 +35,8 @@ class OutOfReach(Stays):
 
 
 class Return(NamedTuple):
-    """A message that a replay is about to send back, with its destination."""
+    """Holds a dead letter's original message, and the partition to which it is about to be sent
+    back."""
 
     dead_letter: int
     """This is the offset of the message's dead letter in the dead-letter topic."""
@@ -43,7 +45,8 @@ class Return(NamedTuple):
 
 
 class Page(NamedTuple):
-    """The records of one fetch, by offset. None stands for one that cannot be decoded."""
+    """Holds the records of one Fetch response by offset, and the range of offsets that the response
+    covers. A record that cannot be decoded is None."""
 
     records: dict[int, Record | None]
     offsets: range
@@ -80,8 +83,11 @@ class Origins:
         self._unreadable: dict[TopicPartition, str] = {}
 
     async def look_up(self, queue: ShareQueue) -> None:
-        """Find the topics to which dead letters may be returned: those that a group with this
-        dead-letter topic reads. The queue's own group counts even if no broker lists it now."""
+        """Find the topics to which dead letters may be sent back. A topic qualifies if it is read
+        by a share group that uses this dead-letter topic.
+
+        The share group of `queue` is considered even if no broker lists it now.
+        """
         client, group = self._client, queue.group
         self._partitions = {
             x.name or "": len(x.partitions) for x in (await client.metadata()).topics

@@ -20,7 +20,8 @@ from partitions.tools.admin.topic_partitions import PartitionSelection, existing
 from raftlog.time_slices import slices
 
 BYTES_MAX = 16 * 1024 * 1024
-"""One `RecordCounter` stops fetching after this many bytes, and estimates the rest."""
+"""By default, a `RecordCounter` fetches about this many bytes of batches in total. After that it
+counts every offset as one record, without reading it."""
 FETCH_BYTES = 1024 * 1024
 ASKED_AT_ONCE = 50
 
@@ -35,7 +36,8 @@ class Offsets(NamedTuple):
     lag: int
     """This counts the offsets that the share group has not finished, as Kafka's lag does."""
     passed: int = 0
-    """This is how far the log's start offset has moved beyond the share group's position."""
+    """This counts the offsets between the share group's position and the log start offset, if the
+    log was deleted beyond that position. Otherwise it is 0."""
 
 
 async def offsets(client: Client, queue: ShareQueue) -> dict[TopicPartition, Offsets]:
@@ -60,18 +62,25 @@ class Backlog(NamedTuple):
     """The unfinished offsets of one partition of a queue, as its leader counts them."""
 
     open: int
-    """This counts the unfinished offsets. Unlike the lag, it leaves out deleted offsets."""
+    """This counts the offsets that are still in the log, and that the share group has not finished.
+    Unlike the group's lag, it leaves out deleted offsets."""
     expired: int
-    """This counts the offsets that were deleted before the share group had finished them."""
+    """This counts the offsets that were deleted from the log, for example by retention, before the
+    share group had finished their records."""
     limit: str | None = None
-    """This says why workers get no further messages, and is None if no limit is reached."""
+    """If the partition's leader gives the share group's members no further records because a limit
+    is reached, this describes that limit. Otherwise it is None."""
 
 
 async def backlogs(
     client: Client, group: str, partitions: Mapping[TopicPartition, Offsets]
 ) -> dict[TopicPartition, Backlog]:
-    """Request each partition's backlog from its leader. For brokers of earlier releases it is
-    estimated from `partitions`, which only shows what was deleted since a worker last fetched."""
+    """Ask each partition's leader how many offsets the share group has not finished, and how many
+    were deleted before the group had finished them.
+
+    Brokers of earlier releases cannot report that. The numbers are then estimated from the offsets
+    in `partitions`, which only show what was deleted since a member of the group last fetched.
+    """
 
     async def ask(partition: TopicPartition) -> Backlog:
         said = await unless_lacking(share_partitions.describe(client, group, partition))
@@ -86,22 +95,28 @@ async def backlogs(
 
 
 class RecordCounter:
-    """Counts the records in ranges of offsets, by reading batch headers.
+    """Counts the records in ranges of offsets, by fetching the batches and reading their headers.
 
-    An offset that cannot be read counts as one record. That applies beyond the budget of BYTES_MAX,
-    and if the leader does not respond or the user may not read the topic.
+    An offset that is not fetched counts as one record, although it may be a gap or a transaction
+    marker. That happens once the counter has fetched its limit of bytes, if the leader does not
+    respond, and if the user may not read the topic.
     """
 
     def __init__(
         self, client: Client, *, committed: bool = False, bytes_max: int | None = None
     ) -> None:
-        """With `committed`, aborted records do not count. `bytes_max` replaces BYTES_MAX."""
+        """Create a record counter that stops fetching after `bytes_max` bytes, or BYTES_MAX for
+        None. With `committed`, records of aborted transactions are not counted."""
         self._client = client
         self._committed = committed
         self._left = BYTES_MAX if bytes_max is None else bytes_max
 
     async def count(self, partition: TopicPartition, at: int, end: int) -> int:
-        """Count the records from offset `at` up to `end`, exclusive. The count is never too low."""
+        """Count the partition's records from offset `at` up to `end`, exclusive.
+
+        Every offset that cannot be fetched counts as a record, so the result may be too high, but
+        never too low.
+        """
         count, before = 0, -1
         while before < at < end and self._left > 0:
             try:

@@ -57,10 +57,12 @@ from partitions.tools.errors import Denied, Failed, NotFound
 from partitions.tools.words import counted
 
 BATCH_RECORDS: Final = 50
-"""Batches are kept small, because a worker reads a whole batch to get one of its messages."""
+"""Dead letters are sent back to their topic in batches of at most this many records. The batches
+are small because a share consumer reads a whole batch to get one of its records."""
 BATCH_BYTES: Final = 64 * 1024
 NAMED_MAX: Final = 100
-"""A replay's outcome gives individual reasons for at most this many unsent dead letters."""
+"""A replay (a run that sends dead letters back to their topics) reports the individual reasons for
+at most this many dead letters that it could not send."""
 _ABOUT_RECORDS: Final = (
     ErrorCode.INVALID_RECORD,
     ErrorCode.MESSAGE_TOO_LARGE,
@@ -68,7 +70,8 @@ _ABOUT_RECORDS: Final = (
 )
 """These errors may be caused by a single record, so a refused batch is split and tried again."""
 _ABOUT_ACCESS: Final = (ErrorCode.TOPIC_AUTHORIZATION_FAILED, ErrorCode.POLICY_VIOLATION)
-"""These errors close a topic to this user for now, and say nothing about an earlier attempt."""
+"""A Produce request fails with these errors while the user may not write to the topic. They do not
+show whether an earlier attempt to produce the same batch has succeeded."""
 
 
 class Stayed(NamedTuple):
@@ -89,16 +92,19 @@ class ReplayOutcome:
     bytes: int = 0
     stayed: int = 0
     reasons: list[Stayed] = field(default_factory=list)
-    """These are the first NAMED_MAX dead letters that stay."""
+    """This lists the first NAMED_MAX dead letters that could not be sent back, each with the
+    reason."""
     not_deleted: str = ""
-    """This says why the trim failed, or is empty. The journal keeps the dead letters that were sent
-    but not deleted from being sent again."""
+    """If the dead letters that were sent back could not be deleted from the dead-letter topic, this
+    says why. They are not sent again, because the replay's stored progress marks them as sent."""
     missing_permission: str = ""
-    """If this is not empty, the replay has no journal, because the user lacks this permission."""
+    """This names the permission that the user lacks for storing the replay's progress in a consumer
+    group's offsets (the journal). It is empty if the user has that permission."""
     is_complete: bool = True
 
     def sentences(self, named: int = NAMED_MAX, *, dry_run: bool = False) -> Iterator[str]:
-        """Yield the lines of a report: where dead letters went, and why others were not sent."""
+        """Yield the lines of a report for the user: how many dead letters were sent back to each
+        topic, and why the others were not. At most `named` dead letters are listed individually."""
         for topic, count in sorted(self.destinations.items()):
             verb = "would be" if dry_run else "is" if count == 1 else "are"
             yield f"{counted(count, 'dead letter')} {verb} in {topic} again"
@@ -123,7 +129,8 @@ def require_dead_letter_topic(queue: ShareQueue) -> str:
 
 
 class Replay:
-    """One run that sends back all dead letters in a queue's dead-letter topic."""
+    """Sends the records in a queue's dead-letter topic back to the topics that they came from. Each
+    instance is for one run."""
 
     def __init__(
         self,
@@ -133,8 +140,12 @@ class Replay:
         dry_run: bool = False,
         goes_on: Callable[[ReplayOutcome], bool] = lambda outcome: True,
     ) -> None:
-        """`goes_on` is called after each fetch of dead letters. If it returns False, the rest of
-        that partition is skipped, and the outcome is marked as incomplete."""
+        """Prepare to send a queue's dead letters back to their topics, or with `dry_run` to only
+        report what would be sent.
+
+        `goes_on` is called after each fetch of dead letters. If it returns False, the rest of that
+        partition is skipped, and the outcome is marked as incomplete.
+        """
         self._client = client
         self._queue, self._topic = queue, require_dead_letter_topic(queue)
         self._dry_run = dry_run
@@ -144,8 +155,8 @@ class Replay:
         self._producer_id: int | None = None
         self._sequences = Counter[TopicPartition]()
         self._closed: dict[TopicPartition, ClientError] = {}
-        """These destinations have refused a batch for a reason unrelated to its records, so this
-        run sends them nothing more."""
+        """This has the destination partitions that have refused a batch for a reason unrelated to
+        its records, each with its error. This replay produces nothing more to them."""
         self.outcome = ReplayOutcome()
 
     async def run(self) -> ReplayOutcome:
@@ -183,10 +194,12 @@ class Replay:
             self._journal, self.outcome.missing_permission = None, journal_permission(self._topic)
 
     async def _resume(self, source: TopicPartition, unsent: Unsent) -> None:
-        """Settle the batches that were in flight when earlier replays died.
+        """Produce again the batches of dead letters that were in flight when earlier replays
+        crashed. Brokers drop those that had already arrived as duplicates.
 
-        A batch whose destination is out of reach is postponed: its intent remains in the journal,
-        and its dead letters are skipped until a later replay can tell whether it has arrived.
+        If a batch's destination is unavailable or denies access, the batch is postponed. It remains
+        in the stored progress (the journal), and its dead letters are skipped until a later replay
+        can tell whether it has arrived.
         """
         postponed: list[Intent] = []
         for intent in filter(None, [*unsent.postponed, unsent.intent]):
@@ -206,14 +219,17 @@ class Replay:
         unsent.intent, unsent.postponed = None, tuple(postponed)
 
     async def _repeat(self, source: TopicPartition, unsent: Unsent, intent: Intent) -> None:
-        """Produce an intent's batch again, with its original producer id and sequence number.
+        """Produce again a batch of dead letters that an earlier replay may or may not have written.
+        `intent` has the batch's offsets, and its original producer id and sequence number.
 
-        The destination                         The intent's dead letters
-        appends it, or drops it as duplicate    are sent
-        refuses it, but has that sequence       are sent: the first attempt had arrived
-        refuses it, and lacks that sequence     remain unsent, for `_go_through`
-        was deleted and created again           remain unsent, for `_go_through`
-        is unavailable, or denies access        are in doubt: OutOfReach is raised
+        Depending on the destination partition's response, the dead letters count as sent or not:
+
+            The destination                         The batch's dead letters
+            appends it, or drops it as duplicate    are sent
+            refuses it, but has that sequence       are sent: the first attempt had arrived
+            refuses it, and lacks that sequence     remain unsent, for `_go_through` to send
+            was deleted and created again           remain unsent, for `_go_through` to send
+            is unavailable, or denies access        are in doubt: OutOfReach is raised
         """
         batch = await self._left_of(source, unsent, intent)
         if (
@@ -234,8 +250,12 @@ class Replay:
     async def _left_of(
         self, source: TopicPartition, unsent: Unsent, intent: Intent
     ) -> list[Return]:
-        """Rebuild an intent's batch. It may be shorter now, because trims and compaction may have
-        removed dead letters or their original messages."""
+        """Rebuild the batch that an interrupted replay was producing, from the offsets of the dead
+        letters in `intent`.
+
+        The batch may be shorter now, because deletion and compaction may have removed dead letters
+        or their original messages.
+        """
         found: dict[int, Record | None] = {}
         batch = []
         for offset in [each for each in intent.dead_letters if each in unsent]:
@@ -250,7 +270,8 @@ class Replay:
         return batch
 
     async def _has_arrived(self, topic_partition: TopicPartition, intent: Intent) -> bool:
-        """Return whether the partition has committed the batch of `intent`."""
+        """Return whether the partition has committed the batch that `intent` describes, judging by
+        the last committed sequence number of that batch's producer id."""
         try:
             last = await records.committed_sequence(
                 self._client, topic_partition, intent.producer_id
@@ -260,8 +281,8 @@ class Replay:
         return last >= intent.sequence
 
     async def _go_through(self, source: TopicPartition, unsent: Unsent) -> None:
-        """Fetch a partition's unsent dead letters page by page, and send each page back in
-        batches."""
+        """Fetch the unsent dead letters of the dead-letter partition `source`, and produce them to
+        the topics that they came from, in batches."""
         at, in_order = 0, bool(self.outcome.missing_permission)
         while (at := unsent.first_from(at)) < unsent.end:
             # Without a journal, only a trim records progress, and no trim can pass an unsent dead
@@ -294,7 +315,8 @@ class Replay:
                 await self._send(source, unsent, batch)
 
     async def _send(self, source: TopicPartition, unsent: Unsent, batch: list[Return]) -> None:
-        """Record a batch's intent in the journal, and then produce the batch.
+        """Produce a batch of dead letters to its destination. Its offsets, producer id and sequence
+        number are stored first, so that after a crash the batch can be repeated without duplicates.
 
         If the destination refuses some record, the batch is halved until that record is alone, so
         that the others still get through.
@@ -357,8 +379,12 @@ class Replay:
     async def _produce(
         self, batch: list[Return], intent: Intent, codec: Codec = Codec.NONE
     ) -> ClientError | None:
-        """Produce a batch, and return the broker's refusal, or None on success. If the outcome is
-        unknown the error is raised, which leaves the intent for the next replay to settle."""
+        """Produce a batch with the producer id and sequence number in `intent`. Return None on
+        success, or the error if the broker has definitely refused the batch.
+
+        If the outcome is unknown, the error is raised instead. The stored `intent` then remains,
+        and the next replay of the dead letters repeats the batch.
+        """
         data = build_batch(
             [each.message for each in batch],
             base_timestamp=self._client.network.wall_ms(),
@@ -392,7 +418,8 @@ class Replay:
             self.outcome.reasons.append(Stayed(source.partition, offset, reason))
 
     async def _trim(self, source: TopicPartition, unsent: Unsent) -> None:
-        """Commit the final state, and delete the dead letters before the first unsent one."""
+        """Store which dead letters of the partition `source` were sent back, and then delete its
+        records before the first unsent one."""
         # Commit before trimming, so that nothing is sent again if the trim fails.
         if self._journal:
             await self._journal.write(source, unsent)
@@ -411,7 +438,8 @@ class Replay:
 
 
 def _leading(batch: list[Return], unsent: Unsent) -> list[Return]:
-    """Return the longest prefix of `batch` that skips no unsent dead letter of the partition."""
+    """Return the longest prefix of `batch` that can be sent in offset order: no unsent dead letter
+    outside the prefix may have a lower offset than one inside it."""
     at = 0
     for count, each in enumerate(batch):
         if each.dead_letter != unsent.first_from(at):

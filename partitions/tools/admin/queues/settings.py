@@ -1,4 +1,5 @@
-"""The settings that make a queue of a topic, its workers' group and a topic for dead letters."""
+"""Defines the settings with which a queue is created. A queue is a topic, a share group that reads
+it, and that group's dead-letter topic."""
 
 from __future__ import annotations
 
@@ -20,11 +21,13 @@ OF_DEAD_LETTERS: Final = {
     "retention.ms": "-1",
     "retention.bytes": "-1",
 }
-"""A new dead-letter topic gets these settings, which keep records until a replay or a trim."""
+"""A new dead-letter topic gets these settings. Its retention is unlimited, so records stay until an
+operator sends them back or deletes them."""
 
 
 def of_workers(queue: str) -> dict[str, str]:
-    """Return the settings of a new queue's share group, which override the brokers' defaults."""
+    """Return the settings for the share group that reads a new queue, such as its dead-letter topic
+    and delivery limit. They override the brokers' defaults."""
     return {
         "errors.deadletterqueue.copy.record.enable": "true",
         DEAD_LETTER_SETTING: PREFIX + queue,

@@ -1,4 +1,5 @@
-"""Sums up the state of a queue."""
+"""Counts the messages of a queue (a topic that a share group reads) by state, such as unfinished,
+locked, done and dead-lettered."""
 
 from __future__ import annotations
 
@@ -15,7 +16,8 @@ from partitions.tools.admin.queues.progress import RecordCounter, backlogs, offs
 
 
 class QueueLimit(TypedDict):
-    """A partition that gives a queue's workers no further messages, and the reason."""
+    """Names a partition whose leader gives the queue's share group no further records, and the
+    limit that was reached."""
 
     partition: int
     reason: str
@@ -30,7 +32,8 @@ class QueueStats(TypedDict):
     done: int
     expired: int
     dead: int | None
-    """This is None if the queue has no dead-letter topic."""
+    """This counts the queue's dead letters that have not been sent back, or is None if the queue
+    has no dead-letter topic."""
     workers: int
     backoff: int | None
     delayed: int
@@ -55,12 +58,13 @@ async def stats(
     with_locks: bool = True,
     counted_bytes: int | None = None,
 ) -> QueueStats:
-    """Count a queue's messages by state.
+    """Count the messages of a queue (a topic that a share group reads) by state.
 
     Done messages were accepted or dead-lettered; expired ones were deleted before either happened.
-    `delay_topics` lists the cluster's delay topics. With `with_locks`, messages that are locked or
-    in backoff are counted from the admin ports, which blocks. `counted_bytes` overrides how many
-    bytes are fetched to count messages.
+    `delay_topics` lists the cluster's delay topics, which hold records until they are due. With
+    `with_locks`, messages that are locked or in backoff are counted too, by blocking HTTP requests
+    for the brokers' metrics. `counted_bytes` overrides how many bytes are fetched to count
+    messages.
     """
     partitions = await offsets(client, queue)
     said = await backlogs(client, queue.group, partitions)
@@ -117,7 +121,8 @@ async def stats(
 
 
 async def _dead(client: Client, topic: str, counted_bytes: int | None) -> int:
-    """Count the dead letters that no replay has sent."""
+    """Count the records of the dead-letter topic `topic` that have not been sent back to the topics
+    that they came from."""
     counter, total = RecordCounter(client, bytes_max=counted_bytes), 0
     for partition, unsent in (await unsent_dead_letters(client, topic)).items():
         *stayed, newest = unsent.spans()

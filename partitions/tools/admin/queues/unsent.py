@@ -20,16 +20,23 @@ from typing import Final, NamedTuple
 import msgspec
 
 ENTRY_CHARACTERS_MAX: Final = 4096
-"""This is the default of offset.metadata.max.bytes."""
+"""The progress of a dead-letter replay is stored as the metadata of committed offsets. One such
+text has at most this many characters, the default of `offset.metadata.max.bytes`."""
 ENTRY_BOUNDS_MAX: Final = 8000
-"""An entry is encoded for each batch, so it must be small also before compression."""
+"""One stored entry of a replay's progress lists at most this many starts and ends of offset ranges.
+An entry is encoded for every produced batch, so it must be small even before compression."""
 POSTPONED_MAX: Final = 4
-"""A journal entry always has space for this many postponed batches, whatever their offsets are."""
+"""A replay of dead letters may postpone at most this many batches per partition, because it cannot
+tell yet whether they were written. That many always fit into one stored progress entry."""
 
 
 class Intent(NamedTuple):
-    """A batch of dead letters that a replay was about to produce, and that may have been written.
-    With the same producer id and sequence number, brokers recognize a repeat as a duplicate."""
+    """Describes a batch of dead letters that was about to be produced back to its topic, and that
+    may have been written.
+
+    It is stored before the batch is sent. After a crash, the batch is repeated with the same
+    producer id and sequence number, so that brokers can drop it as a duplicate.
+    """
 
     dead_letters: list[int]
     topic_id: bytes
@@ -38,19 +45,21 @@ class Intent(NamedTuple):
 
 
 class JournalEntry(NamedTuple):
-    """A replay's progress in one partition, as stored in the metadata of a committed offset."""
+    """Records which dead letters of one partition have been sent back to their topics. It is stored
+    as the metadata of a consumer group's committed offset."""
 
     bounds: list[int]
-    """These are the alternating starts and ends of the spans of unsent offsets. The last span has
-    no end."""
+    """These are the alternating starts and ends of the offset ranges whose dead letters are not
+    sent back yet. The last range has no end: [3, 5, 9] means 3, 4, and all from 9 on."""
     intent: Intent | None = None
     previous_page: str = ""
     postponed: tuple[Intent, ...] = ()
-    """These batches were in flight when earlier replays died, and their topics have been out of
-    reach since."""
+    """These batches may or may not have been written, because the replays that were producing them
+    crashed. Their destination topics have been unavailable or have denied access since."""
 
     def encode(self) -> str | None:
-        """Return the text that is committed, or None if the entry is too large."""
+        """Encode this entry as text for the metadata of a committed offset. Return None if it is
+        too large for that."""
         if len(self.bounds) > ENTRY_BOUNDS_MAX:
             return None
         steps = [after - before for before, after in pairwise([0, *self.bounds])]
@@ -71,17 +80,23 @@ def decode_entry(text: str) -> JournalEntry | None:
 
 
 def page_name(text: str) -> str:
-    """Name a journal page by the hash of its text. Commits of pages are not fenced, so this keeps a
-    superseded replay from overwriting a later one's page with other content."""
+    """Return a hash of `text`, which names a page: an immutable part of a replay's stored progress
+    that did not fit into one committed offset's metadata.
+
+    A replay that a later one has fenced can still write pages. As pages are named by their content,
+    it cannot overwrite the later replay's page with other content.
+    """
     return sha256(text.encode()).hexdigest()[:16]
 
 
 class Unsent:
-    """The offsets of one partition whose dead letters were not sent back."""
+    """Tracks which offsets of a dead-letter topic's partition have not yet been sent back to the
+    topics that their records came from."""
 
     def __init__(self, first: int, end: int, entries: Sequence[JournalEntry] = ()) -> None:
-        """The partition has the offsets from `first` up to `end`. `entries` is its chain of journal
-        entries, oldest first."""
+        """Rebuild the set of unsent dead letters from `entries`, the stored progress of earlier
+        replays, oldest first. The partition now has the offsets from `first` up to `end`,
+        exclusive."""
         if any(entry.bounds[-1] > end for entry in entries):
             entries = ()  # The log was cut or replaced, so its offsets mean other dead letters.
         self.end = end
@@ -93,7 +108,9 @@ class Unsent:
             for sent in zip([0, *entry.bounds[1::2]], entry.bounds[::2], strict=True):
                 _cut_out(self.bounds, *sent)
         self._recent = list(entries[-1].bounds) if entries else [0]
-        """These bounds reflect only the removals that no page has stored yet."""
+        """These are starts and ends of unsent offset ranges, as in `bounds`, for the newest stored
+        entry. They leave out the progress that is already stored in older, immutable entries
+        (pages)."""
         self.remove(0, first)
 
     def __contains__(self, offset: int) -> bool:
@@ -101,34 +118,44 @@ class Unsent:
 
     @property
     def intents(self) -> list[Intent]:
-        """Return the batches that may or may not have been written, oldest first."""
+        """Return the batches of dead letters whose Produce requests have an unknown outcome, oldest
+        first."""
         return [*self.postponed, *filter(None, [self.intent])]
 
     @property
     def reach(self) -> int:
-        """Return the first offset about which the journal says nothing. It is committed with the
-        entry, so that `surviving` can detect a rewind of the partition."""
+        """Return the offset after the last dead letter that is recorded as sent back or in flight.
+
+        A replay stores its progress with this as the committed offset. Brokers lower that offset if
+        a forced recovery or a restore truncates the partition, which `surviving` detects.
+        """
         return max(
             [self.bounds[-1], *[at + 1 for each in self.intents for at in each.dead_letters]]
         )
 
     def spans(self) -> list[range]:
-        """Return the spans of unsent offsets before `end`, in order. The last span may be empty."""
+        """Return the ranges of offsets whose dead letters are not sent back yet, in order. The last
+        range stops at the partition's end offset, and may be empty."""
         return list(map(range, self.bounds[::2], [*self.bounds[1::2], self.end]))
 
     def first_from(self, offset: int) -> int:
-        """Return the first unsent offset at or after `offset`."""
+        """Return the first offset at or after `offset` whose dead letter has not been sent back."""
         return offset if offset in self else self.bounds[bisect_right(self.bounds, offset)]
 
     def remove(self, first: int, end: int) -> None:
-        """Record that the offsets from `first` up to `end` were sent, or hold no dead letter."""
+        """Remove the offsets from `first` up to `end`, exclusive, from the unsent ones, because
+        their dead letters were sent back or they hold none."""
         if self.first_from(first) < end:
             _cut_out(self.bounds, first, end)
             _cut_out(self._recent, first, end)
 
     def take_entries(self) -> list[str]:
-        """Encode the state for the journal. Return the texts of any new pages, and last that of the
-        newest entry. `pages` is updated to the chain that this entry refers to."""
+        """Encode the replay's progress as texts to store in the metadata of committed offsets.
+
+        The last text is the newest entry. If the progress does not fit into it, the texts before it
+        are new pages: immutable entries with the older part. `pages` is updated to the names of all
+        pages that the newest entry depends on.
+        """
         if whole := JournalEntry(self.bounds, self.intent, postponed=self.postponed).encode():
             self.pages, self._recent = [], list(self.bounds)
             return [whole]
@@ -153,10 +180,12 @@ class Unsent:
 
 
 def surviving(entries: Sequence[JournalEntry], committed: int) -> Sequence[JournalEntry]:
-    """Drop what the journal entries say about offsets that a rewind of the partition has reused.
+    """Return the part of a replay's stored progress, `entries`, that is still valid if the
+    dead-letter partition has been truncated.
 
-    After a rewind, brokers lower the `committed` offset. From that offset on the partition holds
-    other dead letters, which must count as unsent.
+    A forced recovery or a restore can remove the end of a log, whose offsets are then reused.
+    Brokers then lower the `committed` offset that was stored with the entries. From that offset on
+    the partition holds other dead letters, which must count as unsent.
     """
     whole = Unsent(0, max([entry.bounds[-1] for entry in entries], default=0), entries)
     if committed >= whole.reach or committed == whole.bounds[-1]:
@@ -170,7 +199,8 @@ def surviving(entries: Sequence[JournalEntry], committed: int) -> Sequence[Journ
 
 
 def _cut_out(bounds: list[int], first: int, end: int) -> None:
-    """Remove the offsets from `first` up to `end` from the spans in `bounds`, in place."""
+    """Remove the offsets from `first` up to `end`, exclusive, from a set of offset ranges, in
+    place. `bounds` lists the ranges' alternating starts and ends."""
     if first < end:
         low, high = bisect_left(bounds, first), bisect_right(bounds, end)
         # An odd position lies inside a span, which then needs a new end or a new start.

@@ -49,8 +49,12 @@ class Seen(NamedTuple):
 def situation(
     there: ClusterLayout, seen: Mapping[int, Seen], before: Mapping[int, Seen], sample_s: float
 ) -> Situation:
-    """Build the balancer's input from the brokers' reports in `seen`. A partition's traffic is its
-    growth since the reports in `before`, which were taken `sample_s` earlier."""
+    """Build the input for planning a balanced placement of replicas, from the cluster's layout and
+    the replica sizes that brokers have reported in `seen`.
+
+    A partition's write rate is estimated from its growth since the reports in `before`, which were
+    taken `sample_s` seconds earlier.
+    """
     live = {node for node, each in there.nodes.items() if each.is_live and node in seen}
     sizes, former = _sizes(seen), _sizes(before)
 
@@ -71,8 +75,8 @@ def situation(
 def without(
     broker: int, there: ClusterLayout, seen: Mapping[int, Seen]
 ) -> dict[TopicAndPartition, Nodes]:
-    """Plan new replicas for the partitions of `broker`. Fail if one has no other broker to go
-    to."""
+    """Plan how to move all replicas off `broker`, and return the new replica list of each affected
+    partition. Fail if some replica has no other broker to go to."""
     members = [
         each._replace(share=BalancedQuantity.NOTHING) if each.node == broker else each
         for each in _members(there, seen)
@@ -97,7 +101,7 @@ def without(
 async def require_space(
     client: Client, plan: Mapping[TopicAndPartition, Sequence[int]], there: ClusterLayout
 ) -> None:
-    """Fail if an operator's plan gives a broker more than its disk can take."""
+    """Fail if a reassignment plan would copy more bytes to some broker than its disk has free."""
     seen = await ask_all(client)
     sizes = _sizes(seen)
     for node, available in sorted(_available_bytes(there, seen).items()):
@@ -127,8 +131,11 @@ def _available_bytes(there: ClusterLayout, seen: Mapping[int, Seen]) -> dict[int
 
 
 def _members(there: ClusterLayout, seen: Mapping[int, Seen]) -> Iterator[BalancedBroker]:
-    """Describe each broker to the balancer. One that is down, draining or full keeps its present
-    share, and the others get a fair share."""
+    """Yield each broker's host, rack, free space and target load, as input for balancing.
+
+    A broker that is down, is being drained or has a full disk keeps its present load. The others
+    are to get a fair share of the replicas.
+    """
     available = _available_bytes(there, seen)
     for node, each in there.nodes.items():
         is_fair = each.is_live and node in seen and not seen[node].is_draining
@@ -195,8 +202,8 @@ class BalanceSummary(TypedDict):
 
 
 class Plan(NamedTuple):
-    """The new replicas of the partitions that are to move, with the situation they were planned
-    for."""
+    """A plan to balance the cluster: the new replica lists of the partitions that are to move, and
+    the brokers and partition loads from which they were computed."""
 
     situation: Situation
     changes: Mapping[TopicAndPartition, tuple[int, ...]]
@@ -258,8 +265,11 @@ async def plan(client: Client, sample_s: float) -> Plan:
 
 
 async def carry_out(client: Client, plan: Plan, batch: int, wait_s: float) -> int:
-    """Move `batch` partitions at a time until `wait_s` have passed, and return how many have moved.
-    A stuck move does not hold up the next batch."""
+    """Carry out a balancing plan by reassigning `batch` partitions at a time. Return how many
+    partitions have moved when all are done or `wait_s` have passed.
+
+    A reassignment that is stuck does not hold up the next batch.
+    """
     now_s = client.network.now_s
     due, partitions = now_s() + wait_s, sorted(plan.changes)
     begun: set[TopicAndPartition] = set()

@@ -1,7 +1,8 @@
 """Decommissions, replaces and re-replicates brokers in clusters that run an earlier release.
 
-Those releases have no pending operations, and do not send the reports that the controller's
-reconciler plans with. So the command takes the steps itself, through Kafka's requests.
+Normally the controller carries out these operations. In earlier releases it cannot, and brokers do
+not send the reports that it would plan with. So the command takes the steps itself, through Kafka's
+admin requests.
 """
 
 from __future__ import annotations
@@ -23,7 +24,8 @@ from partitions.wire import list_wishes
 
 
 async def has_earlier_brokers(client: Client) -> bool:
-    """Return whether a running broker lacks the requests for pending operations."""
+    """Return whether some running broker has a release from before the controller could
+    decommission, replace and re-replicate brokers by itself."""
 
     async def lacks(single: Client, address: Address) -> bool:
         request = list_wishes.ListWishesRequest()
@@ -34,8 +36,8 @@ async def has_earlier_brokers(client: Client) -> bool:
 
 
 async def decommission(client: Client, broker: int, wait_s: float) -> set[TopicAndPartition]:
-    """Hand over the broker's vote, drain it, and move its replicas away. Return the partitions that
-    have not left it after `wait_s`."""
+    """Empty a broker: let another broker replace it as a voter of the metadata quorum, and move its
+    leaderships and replicas away. Return the partitions that are still on it after `wait_s`."""
     there, seen = await moving.layout(client), await balance.ask_all(client)
     plan = balance.without(broker, there, seen)
     drained = {node for node, each in seen.items() if each.is_draining}
@@ -48,8 +50,12 @@ async def decommission(client: Client, broker: int, wait_s: float) -> set[TopicA
 async def replace(
     client: Client, broker: int, successor: int, wait_s: float
 ) -> set[TopicAndPartition]:
-    """Give a lost broker's vote and replicas to `successor`. Return the partitions that have not
-    moved after `wait_s`; if there are none, the lost broker is unregistered."""
+    """Make the broker `successor` take over a lost broker's replicas, and its place among the
+    metadata quorum's voters.
+
+    Return the partitions that have not moved after `wait_s`. If there are none, the lost broker is
+    unregistered.
+    """
     there = await moving.layout_with(client, broker)
     plan = moving.replacing(broker, successor, there)
     await _hand_over_vote(client, broker, there, [successor])
@@ -75,8 +81,8 @@ async def re_replicate(client: Client, broker: int, wait_s: float) -> set[TopicA
 async def _renew(
     client: Client, broker: int, damaged: Mapping[TopicAndPartition, Nodes], wait_s: float
 ) -> None:
-    """Remove the broker from the `damaged` partitions and add it again, which deletes its offline
-    replicas and copies them anew."""
+    """Rebuild a broker's offline replicas of the `damaged` partitions. Each partition is reassigned
+    without the broker, which deletes the replica, and then with it, which copies the data again."""
     # Check first that a new copy is possible: the disk has space, and each partition a leader.
     led, seen = await leaders(client), await balance.ask_all(client)
     if broker in seen and (seen[broker].available_bytes or 0) < 0:
@@ -105,10 +111,11 @@ async def _renew(
 async def _hand_over_vote(
     client: Client, broker: int, there: moving.ClusterLayout, candidates: Collection[int]
 ) -> None:
-    """Move the broker's vote in the metadata quorum to one of `candidates`, if it has a vote.
+    """If `broker` is a voter of the metadata quorum, replace it with one of the brokers in
+    `candidates`.
 
-    The successor is added before the broker is removed, and only if the number of voters is odd. So
-    a command that is repeated after an interruption does not add a second successor.
+    The new voter is added before the old one is removed, and only if the number of voters is odd.
+    So a command that is repeated after an interruption does not add a second new voter.
     """
     present = quorum.voters(await quorum.describe(client))
     if broker not in present:

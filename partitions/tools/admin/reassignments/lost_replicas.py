@@ -40,7 +40,9 @@ def advice(broker: int, there: ClusterLayout) -> str:
 
 
 def first_step(partition: TopicAndPartition, there: ClusterLayout) -> str:
-    """Return a clause about what `--recreate-lost` needs first, if the partition is moving."""
+    """Return the words that tell an operator to cancel a partition's running reassignment before
+    recreating the lost partition with `--recreate-lost`. Return "" if no new replica is being added
+    to it."""
     if not there.arriving.get(partition):
         return ""
     options = f"--partition {partition[1]:d} --cancel --wait 0"

@@ -21,7 +21,8 @@ from partitions.tools.errors import ClusterUnavailable, Failed
 
 LOOK_S = 0.5
 REPLICAS = "replicas"
-"""A pending operation of this kind changes the replicas of one partition."""
+"""In the controller's list of long-running operations, this is the `kind` of an entry that changes
+the replicas of one partition."""
 RATE_S = 1.0
 """Replica sizes are sampled this many seconds apart to compute the rate of a move."""
 PER_REQUEST_MAX = 1_000
@@ -48,7 +49,8 @@ class ClusterLayout(NamedTuple):
     """This has the brokers that each moving partition is being copied to."""
 
     def holders(self, partition: TopicAndPartition) -> set[int]:
-        """Return the brokers that had the partition before its running move, if it has one."""
+        """Return the brokers that hold a partition's replicas. During a reassignment, these are the
+        brokers that held them before it began."""
         nodes = {*self.replicas.get(partition, ()), *self.leaving.get(partition, ())}
         return nodes.difference(self.arriving.get(partition, ()))
 
@@ -75,8 +77,9 @@ class MovingRow(TypedDict):
 
 
 async def pending_operations(client: Client) -> Sequence[wire.list_wishes.PendingOperation]:
-    """Return the controller's pending operations and problems. Kafka and earlier releases have
-    none."""
+    """Return the controller's list of long-running operations, such as decommissioning a broker,
+    and of reassignments that cannot complete. It is empty for Apache Kafka and for earlier
+    releases."""
     return await unless_lacking(listed_operations(client)) or ()
 
 
@@ -126,8 +129,12 @@ async def layout_with(client: Client, broker: int) -> ClusterLayout:
 def replacing(
     broker: int, successor: int, there: ClusterLayout
 ) -> dict[TopicAndPartition, list[int]]:
-    """Plan the partitions of a lost broker with `successor` in its place. Fail if the broker is
-    alive, or if the successor is down or already shares a partition with it."""
+    """Return new replica lists for the partitions of a lost broker, with the broker `successor` in
+    its place.
+
+    Fail if the lost broker is alive, or if the successor is down or already has a replica of one of
+    these partitions.
+    """
     if there.nodes[broker].is_live:
         raise Failed(
             f"broker {broker} was alive a few seconds ago. If it is lost, try again in ten "

@@ -22,13 +22,15 @@ from partitions.tools.notices import note
 from partitions.wire import list_wishes
 
 DECOMMISSION, REPLACE, RE_REPLICATE = "decommission", "replace", "refill"
-"""Requests and JSON spell the kinds of pending operations this way."""
+"""These are the names, in requests and in JSON output, of the long-running operations that the
+controller carries out on a whole broker. `refill` means re-replicating its lost data."""
 COUNTING_S = 3.0
-"""However short `--wait` is, the controller gets this many seconds to find that nothing has to
-move."""
+"""A command waits at least this many seconds, even with a shorter `--wait`, for the controller
+to count the partitions that an operation must move. If there are none, the command can report
+success."""
 HOPELESS_S = 5.0
-"""The command fails when all partitions left in a re-replication have had no majority for this many
-seconds."""
+"""A command that copies a broker's lost replicas back to it gives up when all remaining partitions
+have lacked a Raft majority for this many seconds."""
 _NO_COPY = (
     "`quorate cluster recover` forces a partition that has a replica left. Of one that has none, "
     "`quorate topic restore` brings back what was tiered; --recreate-lost begins any other again, "
@@ -39,18 +41,21 @@ _ENDS = {
     SPACE: "its row ends when its disk has space again",
     MOVE: "`quorate topic reassign TOPIC --cancel` ends its move",
 }
-"""Rows of these kinds cannot be cancelled as operations. Each text says how such a row ends."""
+"""`quorate cluster operations list` also shows these kinds of entries, which cannot be cancelled as
+operations. A user who tries gets the text here, which says how the entry goes away."""
 
 
 class Outcome(NamedTuple):
-    """The result of waiting for a pending operation: the partitions left, and any failure."""
+    """The result of waiting for a broker's decommissioning, replacement or re-replication: the
+    partitions that are not finished, and any failure."""
 
     left: set[TopicAndPartition]
     failure: Failed | None = None
 
 
 class PendingOperationRow(TypedDict):
-    """A pending operation of the controller, for one broker or for one partition."""
+    """One row of `quorate cluster operations list`: an operation that the controller is carrying
+    out for a broker or a partition, such as a decommissioning."""
 
     kind: str
     broker: int | None
@@ -63,7 +68,8 @@ class PendingOperationRow(TypedDict):
 
 
 async def rows(client: Client) -> list[PendingOperationRow]:
-    """List the pending operations. A finished replacement is left out, since its broker is gone."""
+    """List the controller's long-running operations, such as decommissioning a broker, as rows to
+    print. A finished replacement of a broker is left out, because that broker no longer exists."""
     return [
         {
             "kind": each.kind,
@@ -104,7 +110,8 @@ async def cancel(
 
 
 async def of_brokers(client: Client) -> dict[int, str]:
-    """Return the command that has requested each broker's pending operation."""
+    """Map each broker that is being decommissioned, replaced or re-replicated to the
+    `quorate broker` command line that requests this operation."""
     return {
         each.broker_id: f"quorate broker {command_of(each.kind)} {each.broker_id:d}"
         + "".join(f" --with {node:d}" for node in each.brokers)
@@ -116,7 +123,8 @@ async def of_brokers(client: Client) -> dict[int, str]:
 async def is_pending(
     client: Client, kind: str, broker: int, successors: Sequence[int] = ()
 ) -> bool:
-    """Return whether an operation with this kind, broker and successors is already pending."""
+    """Return whether the controller already lists an operation of this `kind`, such as a
+    decommissioning, for `broker`. For a replacement, the new brokers must equal `successors`."""
     wanted = kind, broker, list(successors)
     return any(
         (x.kind, x.broker_id, list(x.brokers)) == wanted
@@ -127,7 +135,12 @@ async def is_pending(
 async def fulfil(
     client: Client, kind: str, broker: int, wait_s: float, successor: int = -1
 ) -> Outcome:
-    """Request the operation, and wait until it is done or `wait_s` have passed."""
+    """Decommission, replace or re-replicate a broker, as `kind` says, and wait until that is done
+    or `wait_s` have passed.
+
+    The controller carries the operation out. If brokers run a release that is too old for that,
+    this process takes the steps itself.
+    """
     # A re-replication needs the reports of the broker and of all leaders; the others need the
     # controller.
     if not (kind == RE_REPLICATE and await client_side.has_earlier_brokers(client)):
@@ -178,9 +191,12 @@ async def _by_controller(
 async def _watch(
     client: Client, kind: str, broker: int, partitions: set[TopicAndPartition], wait_s: float
 ) -> tuple[list_wishes.PendingOperation | None, bool]:
-    """Poll a broker's pending operation until it is done, hopeless or `wait_s` have passed.
+    """Poll the controller until a broker's decommissioning, replacement or re-replication is done
+    or hopeless, or until `wait_s` have passed.
 
-    Return its last state, or None if it is no longer listed, and whether waiting is hopeless.
+    Return the operation's last state, or None if it is no longer listed, and whether it is
+    hopeless. That means a re-replication whose remaining partitions have all lacked a Raft majority
+    for HOPELESS_S.
     """
     now_s, notes = client.network.now_s, ProgressNotes(client, partitions)
     began_s = hopeful_s = now_s()
@@ -217,8 +233,12 @@ def _cause(operation: list_wishes.PendingOperation) -> Cause:
 async def _left(
     client: Client, kind: str, broker: int, partitions: set[TopicAndPartition], *, must_know: bool
 ) -> set[TopicAndPartition]:
-    """Return the partitions that have yet to leave the broker, or in a re-replication to return to
-    it. If the broker does not respond, all count as missing, unless `must_know` raises that."""
+    """Return the partitions that an operation on `broker` has not finished: those still to be moved
+    off it, or for a re-replication those still to be copied back to it.
+
+    If the broker does not respond during a re-replication, all its `partitions` count as
+    unfinished. With `must_know`, the failure is raised instead.
+    """
     there = await moving.layout(client)
     if kind != RE_REPLICATE:
         return there.held_by(broker)

@@ -30,10 +30,10 @@ class MoveSample(NamedTuple):
 
     at_s: float
     left: Mapping[TopicAndPartition, int]
-    """These bytes are still to be copied. A partition whose leader's size is unknown is left
-    out."""
+    """This maps each moving partition to the bytes that its new replicas still have to copy. A
+    partition is left out if its size on its leader is unknown."""
     copied: Mapping[TopicAndPartition, int]
-    """These bytes of each partition have reached its new replicas."""
+    """This maps each moving partition to the bytes that its new replicas have copied so far."""
 
 
 class Pace(NamedTuple):
@@ -94,7 +94,9 @@ async def leaders(client: Client) -> dict[TopicAndPartition, int]:
 
 
 async def sample(client: Client, adding: Mapping[TopicAndPartition, Iterable[int]]) -> MoveSample:
-    """Sample the sizes of the new replicas. A broker that does not respond counts as empty."""
+    """Measure how many bytes the new replicas of moving partitions have copied, and how many
+    remain. `adding` has the brokers of those replicas; one that does not respond counts as having
+    copied nothing."""
     addresses, led = await brokers(client), await leaders(client)
     answers = await ask_each(client, addresses, step_s(ASK_S, client.timeout_s), log_dirs.ask)
     sizes = {node: log_dirs.sizes(answer) for node, answer in answers.items()}
@@ -123,7 +125,12 @@ class ProgressNotes:
     async def tell(
         self, left: int, adding: Mapping[TopicAndPartition, Iterable[int]], problem: str
     ) -> None:
-        """Report a line if the count or the problem has changed, or if a new size sample is due."""
+        """Show the user how many of the moving partitions are finished. `left` counts the
+        unfinished ones, and `problem` says what blocks them.
+
+        A line is shown only if one of these has changed, or if it is time to measure again the
+        bytes that the new replicas in `adding` have copied.
+        """
         total, last = max(left, len(self._topic_partitions)), self._last
         words = [f"{total - left} of {total} partitions are in place"]
         is_time = last is None or self._client.network.now_s() >= last.at_s + PROGRESS_S

@@ -1,6 +1,8 @@
-"""Restores a topic: creates it at the stored offsets, and waits while its leaders copy the objects.
+"""Restores a topic from tiered storage: creates a new topic with the offsets found in the object
+store, and waits while its leaders copy the stored segments.
 
-All that the brokers need is in the new topic's settings, so the work goes on without the command.
+The new topic's settings tell the brokers all that they need, so the restore goes on if the command
+exits.
 """
 
 from __future__ import annotations
@@ -35,8 +37,8 @@ REPLICAS: Final = 3
 POLL_S: Final = 0.25
 PROGRESS_S: Final = 5.0
 PROBLEM_S: Final = 20.0
-"""The command gives up when a problem has blocked all progress for this many seconds, or for half
-of `--wait` if that is shorter."""
+"""`quorate topic restore` stops waiting when brokers report a problem and have copied no segment
+for this many seconds, or for half of `--wait` if that is shorter."""
 Offsets = tuple[tuple[int, int], ...]
 
 
@@ -47,8 +49,8 @@ def offsets_of(source: StoredTopic) -> Offsets:
 
 
 async def begun(client: Client, name: str) -> tuple[str, Offsets] | None:
-    """Return the source folder and offsets of the restore that created the topic `name`, or None if
-    no restore did."""
+    """If the topic `name` was created by a restore from the object store, return the folder that it
+    is restored from and its partitions' offset ranges. Otherwise return None."""
     keys = [RESTORE_FROM, RESTORE_OFFSETS]
     found = await configs.describe(client, ConfigOwnerType.TOPIC, [name], keys, accept=ALL_ERRORS)
     values = {key: entry.value for key, entry in found.get(name, {}).items() if entry.value}
@@ -66,8 +68,8 @@ async def create(
     *,
     validate_only: bool,
 ) -> None:
-    """Start a restore by creating the topic with the stored topic's settings, overridden by
-    `given`."""
+    """Start restoring the topic `source` from the object store, by creating the topic `name`. It
+    gets the settings that were stored with `source`, overridden by those in `given`."""
     settings = {key: value for key, value in source.settings.items() if follows_source(key)}
     settings |= {ENABLE: "true", **given, RESTORE_FROM: source.folder}
     if RETENTION not in settings:  # earlier releases have not stored the cluster's default
@@ -99,9 +101,12 @@ async def create(
 
 
 async def _replicas(client: Client) -> int:
-    """Choose a restored topic's replication factor, which the object store does not record. It
-    is three, or the number of brokers if lower, unless the cluster's default (-1) is at least as
-    high."""
+    """Choose the replication factor for a topic that is restored from the object store, which does
+    not record the original one.
+
+    Return three, or the number of brokers if that is lower. If the cluster's default is at least as
+    high, return -1, which selects that default.
+    """
     brokers, key = await client.brokers(), "default.replication.factor"
     node = min(brokers)
     kind, wanted = ConfigOwnerType.BROKER, min(REPLICAS, len(brokers))
@@ -135,8 +140,8 @@ def _warn_of_retention(source: StoredTopic, retention_ms: int) -> None:
 async def wait(
     client: Client, name: str, offsets: Offsets, wait_s: float
 ) -> tuple[dict[int, TierState], Failed | None]:
-    """Wait up to `wait_s` for a restore. Return each partition's last known state, and the failure
-    if not all partitions are restored."""
+    """Wait up to `wait_s` until the topic `name` is restored from the object store. Return each
+    partition's last known tiering state, and a failure if some partitions are not restored yet."""
     known: dict[int, TierState] = {}
     begin_s = told_s = moved_s = client.network.now_s()
     copied = 0

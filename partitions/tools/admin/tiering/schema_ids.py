@@ -25,19 +25,23 @@ from partitions.tools.notices import note
 SAMPLES: Final = 64
 """About this many batches of a topic are sampled, but at least each partition's first and last."""
 MARGIN: Final = 1_000_000
-"""This many ids are reserved above the highest sampled one. Registries assign ids in order, so the
-ids that the samples miss are near the others."""
+"""After a topic is restored, the schema registry reserves this many ids above the highest schema id
+found in a sample of its records. Registries assign ids in order, so the ids that the sample misses
+are near the others."""
 ID_MAX: Final = NUMBER_MAX // 2
-"""Bytes that look like a higher schema id are assumed not to be in the registry's wire format."""
+"""Schema ids above this are ignored when records are sampled. Such a key or value is assumed to
+only happen to begin like the schema registry's wire format."""
 _SAMPLE_BYTES: Final = 64 * 1024
 _IDS_SHOWN: Final = 5
 
 
 async def reserve(client: Client, name: str, source: str, ends: Sequence[tuple[int, int]]) -> None:
-    """Reserve the schema ids in the topic `name`, which was restored from another cluster's topic
-    `source` with the offset ranges `ends`.
+    """Keep this cluster's schema registry from assigning the schema ids that the records of a
+    restored topic use.
 
-    Raises Failed if this cluster's registry has already given those ids to other topics' schemas.
+    The topic `name` was restored from another cluster's topic `source`, and `ends` has its
+    partitions' offset ranges. Raises Failed if the registry has already given those ids to other
+    topics' schemas.
     """
     ids = await _sampled(client, name, ends)
     if not ids:
@@ -106,8 +110,12 @@ async def _mark(client: Client, max_id: int) -> None:
 
 
 def _is_of_others(state: RegistryState, schema_id: int, topics: set[str]) -> bool:
-    """Return whether a schema id is used only by other topics' subjects. A subject that is named
-    after a record type could belong to any topic, so it makes the answer False."""
+    """Return whether the schema registry uses `schema_id` only in subjects of topics that are not
+    in `topics`.
+
+    A subject that is not named TOPIC-key or TOPIC-value could belong to any topic, so it makes the
+    answer False.
+    """
     uses = state.schemas[schema_id].uses if schema_id in state.schemas else []
     parts = [subject.rpartition("-") for subject, _ in uses]
     return bool(parts) and all(

@@ -1,4 +1,8 @@
-"""Finds partitions whose leaders have stopped uploading and deleting objects, and resumes them."""
+"""Finds partitions whose tiered storage has stopped, and resumes it.
+
+A leader stops uploading and deleting segments if the object store has objects that its log does not
+refer to, or if another cluster owns the objects. An operator then decides whether to go on.
+"""
 
 from __future__ import annotations
 
@@ -23,8 +27,8 @@ class Stopped(NamedTuple):
     reason: str
     start: int
     end: int
-    """`start` and `end` are the offsets of the stored objects that the partition's log does not
-    name."""
+    """The object store has objects for the offsets from `start` to `end` that the partition's log
+    does not refer to. Resuming the uploads abandons these objects."""
     id: str
     folder: str
 
@@ -59,8 +63,12 @@ async def stopped(
 async def end(
     client: Client, name: str, shown: Mapping[int, Stopped], wait_s: float
 ) -> dict[int, Stopped]:
-    """Resume tiering, giving up the stored objects that the operator was `shown`. Return the
-    partitions that are still stopped after `wait_s`."""
+    """Make the leaders of the partitions in `shown` resume their uploads to the object store.
+    Return the partitions that are still stopped after `wait_s`.
+
+    Each leader abandons the objects that its log does not refer to, but only those that `shown`
+    describes, because the operator has agreed to exactly these.
+    """
     left, told = dict(shown), set[tuple[int, int]]()
     give_up_s = client.network.now_s() + wait_s
     while left:
@@ -83,7 +91,8 @@ async def end(
 async def take_over(
     client: Client, *, validate_only: bool, force: bool
 ) -> wire.take_over_object_store.TakeOverObjectStoreResponse:
-    """Make this cluster the owner of its folder in the object store, which resumes the partitions
-    that stopped because it was not."""
+    """Make this cluster the owner of its folder in the object store, in place of another cluster
+    with the same cluster id. Partitions that have stopped uploading because the other cluster was
+    the owner then resume."""
     with doing("taking over the object store", "the controller and the object store"):
         return await tiering.take_over(client, validate_only=validate_only, force=force)

@@ -13,7 +13,7 @@ from partitions.tools.admin.connecting import doing
 from partitions.tools.errors import Failed, Invalid, NotFound
 
 AT_ONCE: Final = 32
-"""One request has a broker describe at most this many stored partitions."""
+"""One request asks a broker about at most this many partitions of a topic in the object store."""
 _TAKES: Final = "the object store"
 
 
@@ -34,19 +34,26 @@ class StoredTopic(NamedTuple):
     partition_count: int
     settings: Mapping[str, str]
     partitions: Mapping[int, StoredPartition]
-    """This has the partitions that were requested and have an intact manifest."""
+    """This maps partition numbers to the offset ranges that the object store holds. It has only the
+    partitions that were asked about, and whose manifest (their list of uploaded segments) is
+    intact."""
     problems: tuple[str, ...]
     """Each message describes a damaged manifest."""
 
     @property
     def newest_ms(self) -> int | None:
-        """Return the newest timestamp among `partitions`, or None if none has one."""
+        """Return the newest record timestamp that the object store has for any of the topic's
+        inspected partitions, or None if none is known."""
         return max(filter(None, [p.newest_ms for p in self.partitions.values()]), default=None)
 
 
 async def _read(client: Client, folder: str, *, whole: bool) -> StoredTopic | None:
-    """Read a topic's manifests, or return None if it has none. Unless `whole`, stop once one is
-    found; that may take several requests, since a partition that never had a leader has none."""
+    """Describe the topic in a folder of the object store from its partitions' manifests (their
+    lists of uploaded segments). Return None if there is no manifest.
+
+    Unless `whole` is set, stop at the first manifest. Finding one may take several requests, since
+    a partition that never had a leader has none.
+    """
     said: list[wire.describe_stored_topic.StoredPartition] = []
     asked, count = 0, 1
     while asked < count and (whole or not said):
@@ -69,8 +76,11 @@ async def _read(client: Client, folder: str, *, whole: bool) -> StoredTopic | No
 
 
 async def listed(client: Client, name: str | None = None) -> list[StoredTopic]:
-    """List the topics in the object store, reading only their first partitions. With `name`, list
-    only the topics of that name, with all their partitions."""
+    """List the topics that have tiered data in the object store, including those of other clusters.
+
+    Only the first partitions of each topic are inspected. With `name`, only the topics of that name
+    are listed, and all their partitions are inspected.
+    """
     found = []
     with doing("listing the object store", _TAKES):
         for cluster in await tiering.folders(client):
@@ -85,8 +95,11 @@ async def listed(client: Client, name: str | None = None) -> list[StoredTopic]:
 
 
 async def chosen(client: Client, source: str) -> StoredTopic:
-    """Return the stored topic whose name or folder is `source`. Raises Failed if there is none,
-    several, or only damaged manifests."""
+    """Find the topic in the object store whose name or folder is `source`.
+
+    Raises Failed if no topic or more than one matches, or if all of the topic's manifests (its
+    partitions' lists of uploaded segments) are damaged.
+    """
     if re.fullmatch(TOPIC_FOLDER, source):
         with doing(f"reading {source}", _TAKES):
             found = list(filter(None, [await _read(client, source, whole=True)]))
