@@ -14,8 +14,11 @@ if TYPE_CHECKING:
 
 
 def may_stay_open(directory: str) -> bool:
-    """Return whether a data directory's broker may keep its peer port unprotected. The check is
-    imported late, because `load_settings` seldom needs it."""
+    """Return whether the broker of this data directory may run without a secret or TLS on its port
+    for other brokers. Only clusters from releases that had neither may do so.
+
+    The check is imported late, because `load_settings` seldom needs it.
+    """
     from partitions.recover import open_peers
 
     return open_peers.may_stay_open(directory)

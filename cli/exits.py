@@ -31,7 +31,8 @@ class ExitCode(IntEnum):
     """The brokers respond, but a part of the cluster is unavailable. Only `cluster health` exits
     with this."""
     DIFFERS = 7
-    """A restore or a mirror is complete or up to date, but differs from its source as reported."""
+    """A restored backup or a mirrored cluster is as complete as it can be, but its data differs
+    from the source. The command has printed the differences."""
     INTERRUPTED = 130
     """Ctrl-C has interrupted the command. `dev` and `broker start` run until then, and exit with
     OK."""

@@ -20,10 +20,11 @@ FORMATS = ("text", "json")
 
 
 def configure(form: str, stream: str = "stdout") -> None:
-    """Write log lines in the format `form`, one of FORMATS, to `stream`: stdout or stderr.
+    """Set up logging, with lines in the format `form`, one of FORMATS, written to `stream`: stdout
+    or stderr.
 
-    Every server calls this first, and the log's writer is its first thread. So this is also the
-    last chance to limit all threads to one malloc arena.
+    This also makes all threads share one malloc arena. That must happen before any thread starts,
+    and every server calls this function first, which may start a thread to write the log.
     """
     structlog = _import_structlog()
     from partitions.loggers import LOGGERS

@@ -115,12 +115,13 @@ TASKS = {
 }
 """This groups the commands into the sections of `quorate --help`. Each command is in one."""
 COMPILED = {("broker", "start"), ("meta", "serve"), ("jepsen", "simulate")}
-"""Only these commands use the compiled modules. Others would only pay for loading them."""
+"""Only these commands use the modules that mypyc has compiled to native code. Other commands would
+gain nothing, and take longer to start."""
 
 
 def version(ctx: click.Context, parameter: click.Parameter, wanted: bool) -> None:
-    """Print the version, the supported feature levels, and whether brokers run compiled; then
-    exit."""
+    """Handle `--version`: print the release, the feature levels (like Kafka's `metadata.version`)
+    that it supports, and whether brokers use the mypyc-compiled build. Then exit."""
     if not wanted:
         return
     build = "compiled" if _use_compiled() else "plain Python"
@@ -141,8 +142,11 @@ def _use_compiled() -> bool:
 
 
 def _runs_compiled(arguments: Sequence[str]) -> bool:
-    """Return whether this command line uses the compiled modules. Runs with mutants do not, because
-    mutants replace methods, which only plain Python allows."""
+    """Return whether this command line should use the modules that mypyc has compiled.
+
+    A simulation with `--mutant` does not. That option plants a bug for testing by replacing methods
+    at run time, which only plain Python allows.
+    """
     has_mutants = any(argument.startswith("--mutant") for argument in arguments)
     return tuple(arguments[:2]) in COMPILED and not has_mutants
 

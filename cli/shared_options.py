@@ -161,7 +161,8 @@ def wait_option(text: str, default_s: float = 600.0) -> Callable[[Command], Comm
 
 
 def lateness_option(command: Command) -> Command:
-    """Add `--lateness`, which limits how far `--until` searches."""
+    """Add `--lateness` to a command. It says how far past the time of `--until` a partition is
+    still read, to find records whose timestamps are out of order."""
     return click.option(
         "--lateness",
         "lateness_ms",
@@ -197,8 +198,12 @@ class StoreTarget:
 
 
 def target_options(command: Command) -> Command:
-    """Add `--bootstrap`, `--timeout`, `--profile`, `--client-config` and `--client-setting`, passed
-    on as one Target. `destination` decides what they mean together."""
+    """Add the connection options to a command: `--bootstrap`, `--timeout`, `--profile`,
+    `--client-config` and `--client-setting`.
+
+    The command receives them as one `Target` argument. `partitions.tools.destination` decides which
+    of them takes precedence.
+    """
 
     def target(given: dict[str, Any]) -> Target:
         ctx = click.get_current_context()
@@ -268,7 +273,8 @@ def passed_as(
     options: Sequence[Callable[[Any], Any]],
     command: Command,
 ) -> Command:
-    """Add `options`, and pass their values on as one argument that `gather` builds."""
+    """Add several click `options` to a command, and pass their values to it as the single argument
+    `name`. `gather` removes these values from the keyword arguments, and builds that argument."""
 
     def gathered(*args: Any, **kwargs: Any) -> Any:
         kwargs[name] = gather(kwargs)

@@ -45,8 +45,11 @@ def on_command_line(ctx: click.Context, name: str) -> Any:
 
 @contextmanager
 def announced(ctx: click.Context, destination: CommandDestination, kind: str) -> Iterator[None]:
-    """Print the command's destination before a destructive command runs, and add it to the error if
-    the command gets no response. `kind` is "cluster" or "store"."""
+    """Tell the user which cluster a command talks to: before a destructive command runs, and in the
+    error if the command gets no response.
+
+    `kind` labels the addresses: "cluster" for Kafka brokers, or "store" for a key-value store.
+    """
     for warning in destination.warnings:
         note(f"quorate: warning: {printable(warning)}")
     if ctx.command.name in DESTRUCTIVE:

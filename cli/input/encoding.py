@@ -19,8 +19,9 @@ _SECRETS = (
     *("SECRET", "PEER_SECRET", "ALTERNATE_SECRET", "ALTERNATE_PEER_SECRET"),
     *("PASSWORD", "KEY_PASSWORD"),
 )
-"""`quorate meta` reads these secrets from QUORATE_META_ variables that belong to no option, so they
-are checked separately."""
+"""`quorate meta` reads secrets from the environment variables that have these names after the
+prefix QUORATE_META_. They belong to no click option, so they need their own check for valid
+UTF-8."""
 
 
 def takes_bytes(parameter: click.Parameter) -> bool:

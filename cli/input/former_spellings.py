@@ -20,19 +20,24 @@ class Spelling(click.Option):
     def handle_parse_result(
         self, ctx: click.Context, opts: Mapping[str, Any], args: list[str]
     ) -> tuple[Any, list[str]]:
-        """Do nothing: the parser has stored the value under the name."""
+        """Skip click's processing of this hidden alias. The parser has stored its value under the
+        name of the visible option, which converts and validates it."""
         return None, args
 
 
 def also_spelled(name: str, *flags: str, **form: Any) -> Callable[[Command], Command]:
-    """Let `flags` stand for the option that is passed on as `name`. `form` repeats that option's
-    `is_flag` or `multiple`."""
+    """Add `flags` as hidden aliases of the option whose parameter is called `name`. If that option
+    has `is_flag` or `multiple`, pass the same in `form`."""
     return click.option(name, *flags, cls=Spelling, hidden=True, expose_value=False, **form)
 
 
 def required(ctx: click.Context, parameter: click.Parameter, value: Any) -> Any:
-    """Fail if a renamed option is missing; use this as its callback. With `required=True`, the
-    comparison of releases would report a new required flag that old command lines lack."""
+    """Fail if an option has no value. Use this as the click callback of a mandatory option that was
+    renamed, instead of `required=True`.
+
+    With `required=True`, the compatibility check against earlier releases would see a new mandatory
+    flag that old command lines lack.
+    """
     if value is None and not ctx.resilient_parsing:
         raise click.MissingParameter(ctx=ctx, param=parameter)
     return value

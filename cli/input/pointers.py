@@ -78,8 +78,9 @@ OPTIONS: Final = {
     ("group reset-offsets", "--to"): "--to-earliest, --to-latest or --to-datetime",
     ("group reset-offsets", "--topics"): "--topic",
 }
-"""This maps a command and another tool's option to our equivalent. An entry with an empty command
-applies to every command that has our option."""
+"""This maps (our command, an option of another tool such as rpk) to what the error message
+suggests typing instead. An entry whose command is "" applies to every command that has the
+suggested option."""
 
 
 def for_command(words: Sequence[str]) -> str | None:

@@ -119,15 +119,19 @@ class Bash(_OfLine, BashComplete):
     _kept = 0
 
     def get_completion_args(self) -> tuple[list[str], str]:
-        """Split the line, and remember how much of the last word bash will keep."""
+        """Split the command line into its complete words and the word to complete.
+
+        bash replaces only the text after that word's last `:` or `=`, so the length of the part
+        that it keeps is remembered.
+        """
         args, incomplete = super().get_completion_args()
         cuts = [each for each in os.environ.get("COMP_BREAKS", "") if each in ":="]
         self._kept = 1 + max((incomplete.rfind(each) for each in cuts), default=-1)
         return args, incomplete
 
     def format_completion(self, item: CompletionItem[Any]) -> str:
-        """Format one completion for the bash script, quoted and without the prefix that bash
-        keeps."""
+        """Format one completion for bash, with shell quoting. The part up to the typed word's last
+        `:` or `=` is removed, because bash replaces only the text after it."""
         value = item.value
         if item.type == "plain":
             value = _quoted(value[self._kept :], os.environ["COMP_WORDS"])

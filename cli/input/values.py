@@ -73,7 +73,8 @@ class Amount(click.IntRange):
 
 
 class Mebibytes(click.FloatRange):
-    """click's type for a size, converted to MiB. The float is exact to the byte, even for `1GB`."""
+    """Parses a size option such as `1GB` into a float number of MiB, for click. The conversion does
+    not round: the float still stands for the exact number of bytes."""
 
     name = "MiB"
 

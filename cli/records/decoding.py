@@ -58,8 +58,8 @@ class Decoding:
     def of_record(
         self, topic: str, partition: int, record: Record, field: str
     ) -> tuple[object, dict[str, Any]] | None:
-        """Decode the "key" or "value" of a `Record` from our own client, with the result of
-        `__call__`."""
+        """Decode a record's "key" or "value" by its registered schema. Return it as JSON types with
+        a description of the schema, or None if it has no schema or cannot be decoded."""
         if (frame := _frame(record, field)) is None:
             return None
         try:

@@ -23,8 +23,8 @@ from partitions.wire.varints import read_uvarint
 CHARACTERS_MAX: Final = 1000
 CONDITIONS_MAX: Final = 20
 PROGRAM_MAX: Final = 2000
-"""A compiled regular expression may have this many instructions. In the worst case, each runs for
-every byte."""
+"""A user's regular expression is refused if RE2 compiles it to more than this many instructions.
+That bounds the search time, since in the worst case every instruction runs for every byte."""
 READ_BYTES_MAX: Final = 2 * 1024 * 1024
 """A key or value above this size is searched only as it is stored, without decoding."""
 _MEMORY_BYTES: Final = 1024 * 1024
@@ -94,8 +94,13 @@ class RecordFilter:
         self.is_empty = not any(texts) and not fields
 
     def may_be_in(self, records: bytes) -> bool:
-        """Return False if these encoded records lack the longest word of a search text. The word
-        must appear verbatim in a match, unless a record has a schema or is a serialized number."""
+        """Check quickly whether any of these encoded records could match the filter, without
+        decoding them.
+
+        Return False if the longest word of some search text occurs nowhere in the bytes. Records
+        that have a schema or hold serialized numbers could match only after decoding, so for these
+        the result is True.
+        """
         if not any(self._words):
             return True
         lowered = records.lower()
@@ -159,10 +164,12 @@ class RecordFilter:
 
 
 def _may_need_decoding(records: bytes) -> bool:
-    """Return whether a key, value or header may be a serialized number or have a schema id.
+    """Return whether these encoded records may have a key, value or header that must be decoded
+    before a text search: a binary integer, or data with a schema id.
 
-    Both begin with a zero byte, and a negative number with 0xffff. Zeros in a record's head are
-    ignored, and so is its last byte, which is zero if it has no headers.
+    The test looks for a zero byte, with which both begin, and for 0xffff, with which a negative
+    integer begins. It ignores zeros in a record's fields before the key, and in its last byte,
+    which is zero if it has no headers.
     """
     if b"\xff\xff" in records or b"_schema_id" in records:
         return True

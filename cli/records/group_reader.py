@@ -79,8 +79,8 @@ class GroupReader:
     def batches(
         self, client: Consumer, is_record: Callable[[Message], bool]
     ) -> Iterator[list[Message]]:
-        """Subscribe, and yield batches of records as they arrive, never more than `count` still
-        needs."""
+        """Subscribe to the topics, and yield lists of records as they arrive. If the user has
+        limited the number of records to print, no more are consumed than are still needed."""
         client.subscribe([*self.topics], on_assign=self._assign, on_revoke=self._revoke)
         began, told = time.monotonic(), False
         while not self._done():
@@ -106,8 +106,11 @@ class GroupReader:
                 self._commit_some(client)
 
     def matching(self, source: Iterator[list[Message]]) -> Iterator[list[Message]]:
-        """Filter the batches with `wants`. Dropped records do not count towards `count`, but their
-        offsets are committed like those of printed records."""
+        """Yield each list of records from `source` without those that the user's filter rejects.
+
+        Rejected records do not count towards `--count`, but their offsets are committed like those
+        of printed records.
+        """
         for batch in source:
             wanted = batch if self._wants is None else list(filter(self._wants, batch))
             if self._left is not None:
@@ -115,13 +118,15 @@ class GroupReader:
             yield wanted
 
     def settled(self, source: Iterator[list[Message]]) -> Iterator[list[Message]]:
-        """Pass the batches on, and mark each as printed when the caller requests the next."""
+        """Yield each list of records from `source` unchanged. When the caller asks for the next
+        list, the previous one counts as printed, so its offsets may be committed."""
         for batch in source:
             yield batch
             self.printed_all()
 
     def printed_all(self) -> None:
-        """Mark all yielded records as printed."""
+        """Record that all records handed to the caller so far have been printed, so that their
+        offsets may be committed."""
         self._printed = dict(self._yielded)
 
     def commit_printed(self, client: Consumer, target: Target) -> None:
@@ -143,7 +148,8 @@ class GroupReader:
         self._committed.update(self._printed)
 
     def _commit_some(self, client: Consumer) -> None:
-        """Commit asynchronously: the next commit repeats a failed one."""
+        """Commit the offsets of the printed records without waiting for the result. If that fails,
+        the next commit includes these offsets again."""
         partitions = self._topic_partitions()
         self._when = time.monotonic()
         if partitions and self._printed != self._sent:
@@ -188,8 +194,12 @@ class GroupReader:
             )
 
     def _revoke(self, client: Consumer, partitions: list[TopicPartition]) -> None:
-        """Commit before other members take over. Exceptions must not leave a librdkafka
-        callback."""
+        """Commit the offsets of printed records before a rebalance gives these partitions to other
+        members.
+
+        A failed commit only prints a warning, because this is a librdkafka callback, which must not
+        raise.
+        """
         from confluent_kafka import KafkaException
 
         try:

@@ -25,8 +25,9 @@ POLL_S = 0.2
 REFRESH_S = 2.0
 LAST_MAX = 1_000_000
 CANDIDATES_MAX = 100_000
-"""`--last` collects at most this many records' offsets at a time, unless it needs more of one
-partition."""
+"""To find the N newest records for `consume --last N`, the last N of every partition are read.
+Partitions are read in groups with at most this many such records in total, or singly if N is
+larger."""
 
 Ranges = dict[TopicAndPartition, range]
 Reader = Callable[[Ranges], Iterable["Message"]]
@@ -57,8 +58,8 @@ class RecordSelection(NamedTuple):
 
     @property
     def ends(self) -> bool:
-        """Return whether reading stops at or before the present end, instead of following new
-        records."""
+        """Return whether `quorate consume` exits at or before the partitions' present end offsets,
+        instead of waiting for new records."""
         return self.until_end or self.until_ms is not None or self.last is not None
 
 
@@ -70,8 +71,8 @@ def partition_of(message: Message) -> TopicAndPartition:
 def ranges_of(
     client: Consumer, partitions: list[TopicAndPartition], wanted: RecordSelection, target: Target
 ) -> Ranges:
-    """Return each partition's range of existing offsets to read. An empty range starts at the
-    offset where to wait for new records."""
+    """Return, for each partition, the range of already written offsets that the selection `wanted`
+    covers. Even if a range is empty, its start is the offset from which to consume new records."""
     from confluent_kafka import TopicPartition
 
     # Get the end offsets before looking up the times. In the other order, a record that arrives in

@@ -105,11 +105,11 @@ def _as_text(result: Relation) -> Relation:
 
 
 def _for_parquet(value: str, kind: Any, column: str) -> str:
-    """Return an SQL expression that writes `value` to Parquet without loss, or else fails the
-    query.
+    """Wrap the SQL expression `value` so that writing it to Parquet either preserves it exactly or
+    fails the query.
 
-    DuckDB would silently write a sum of integers as a double, cut an interval, and move a time to
-    UTC.
+    Otherwise DuckDB would silently write a 128-bit integer, such as a sum, as a double, truncate an
+    interval, and convert a time of day to UTC.
     """
     if kind.id in ("hugeint", "uhugeint"):
         is_lost = f"try_cast({value} as decimal(38, 0)) is null and {value} is not null"

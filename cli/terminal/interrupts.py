@@ -1,11 +1,11 @@
-"""Ctrl-C and SIGTERM while librdkafka runs.
+"""Handles Ctrl-C and SIGTERM safely in commands that use librdkafka.
 
 An exception that a signal handler raises inside one of librdkafka's callbacks is lost on its way
 out of the C code, and what comes out instead is a SystemError. So the first signal only sets a
-flag, which is checked between two calls; the second one has its default effect.
+flag, which is checked between calls to librdkafka. A second signal has its default effect.
 
-SIGTERM is what `timeout`, containers and systemd send: a group member that died of it would keep
-its partitions until its session times out.
+SIGTERM is handled because `timeout`, containers and systemd send it. A consumer that died of it
+without leaving its group would keep its partitions until its session times out.
 """
 
 from __future__ import annotations

@@ -74,9 +74,10 @@ def tolerate_any_text() -> None:
 
 
 def flush_stdout() -> OSError | None:
-    """Flush stdout; returns the error if that fails, and discards the rest.
+    """Flush stdout, and return None, or the error if that fails.
 
-    Otherwise the interpreter would try again at exit, and print a traceback.
+    After a failure, stdout is redirected to the null device. Otherwise the interpreter would flush
+    it again at exit, and print a traceback.
     """
     try:
         sys.stdout.flush()

@@ -35,16 +35,21 @@ class ReachabilityReporter:
         self._looked_s = 0.0
 
     def also(self, addresses: Iterable[Address]) -> None:
-        """Add further broker addresses to those that are probed."""
+        """Add broker addresses to those that are tried when checking whether any broker is
+        reachable."""
         self._addresses += [each for each in addresses if each not in self._addresses]
 
     def suspect(self) -> None:
-        """Start probing, because the client reports that it is connected to no broker."""
+        """Record that the Kafka client has lost all its connections, so that `look` starts checking
+        whether any broker is reachable."""
         self._suspected = True
 
     def look(self) -> None:
-        """After `suspect`, probe the addresses at most once a second, and report any change. Call
-        this as often as you like."""
+        """Tell the user when no broker is reachable, and when one is reachable again.
+
+        This only tries the brokers' addresses after `suspect` was called, and at most once a
+        second, so it may be called as often as you like.
+        """
         if not self._suspected or time.monotonic() - self._looked_s < LOOK_S:
             return
         self._suspected = not any(map(self._listens, self._addresses))

@@ -45,8 +45,9 @@ sides support, and None the highest of all."""
 
 TIMEOUT_S: Final = 30.0
 ALL_ERRORS: Final = range(-(2**15), 2**15)
-"""Pass this as `accept` when a response has a result for each item: only codes that the retry
-policy covers are then raised."""
+"""Pass this as `accept` to `Client.request` to get a response back with its error codes, such as
+one for each topic, instead of an exception. Only the codes that the retry policy retries are still
+treated as failures."""
 _BROKEN: Final = (OSError, wire.MalformedFrame, ClientError)
 _RETRIABLE: Final = frozenset(code for code in ErrorCode if code.retriable)
 _KEYS_MAX: Final = 5000
@@ -86,7 +87,8 @@ class Client:
         """For each connection, this has the version ranges that the broker supports, by API key."""
         self._has_connected = False
         self._brokers_forward = True
-        """Requests for the controller go to any broker, until one responds with NOT_CONTROLLER."""
+        """While this is True, requests for the controller are sent to any broker, which forwards
+        them. It becomes False when a broker responds with NOT_CONTROLLER."""
 
     @property
     def broker_timeout_ms(self) -> int:
@@ -204,7 +206,12 @@ class Client:
     async def _with_any(
         self, addresses: Sequence[Address], exchange: Callable[[Address], Awaitable[T]]
     ) -> tuple[Address, T]:
-        """Try one broker after the other, until one responds or may have executed a write."""
+        """Call `exchange` with one address after the other, and return the first address that
+        responds, with its result.
+
+        If a write has failed with an unknown outcome, no further address is tried, and the error is
+        raised.
+        """
         causes = []
         for address in addresses:
             try:

@@ -35,7 +35,8 @@ _STATE: Final = tuple_of(
         tuple_of(offset=_NUMBER, due_ms=Int(), reason=Text(2000), stored_at=_NUMBER), 2**20
     ),
 )
-"""This is the schema of a partition's exported state, which a backup stores as compressed CBOR."""
+"""This is the format in which a backup stores the delivery state of a delay topic's partition, as
+compressed CBOR: which records are delivered, cancelled, or refused by the target topic."""
 
 
 async def describe(
@@ -128,8 +129,8 @@ async def retry(
 
 
 async def drop(client: Client, topic: str, partition: int, offsets: Sequence[int]) -> list[int]:
-    """Discard records that the target has refused, and return the offsets that had such a
-    record."""
+    """Discard the records at `offsets` that a delay topic keeps because its target topic refused
+    them. Return the offsets at which there was such a record."""
     dropped: list[int] = []
     for at in range(0, len(offsets), PAGE_RECORDS):
         request = wire.drop_refused.DropRefusedRequest(
@@ -147,9 +148,10 @@ async def drop(client: Client, topic: str, partition: int, offsets: Sequence[int
 async def export_state(
     client: Client, partitions: Iterable[TopicPartition]
 ) -> dict[TopicPartition, bytes | ClientError]:
-    """Return each partition's delivery progress, cancellations and refused records, as bytes.
+    """Export the delivery state of partitions of delay topics, as bytes: which records are
+    delivered, cancelled, or refused by the target topic.
 
-    A delivery in flight counts as not done. Equal states give equal bytes.
+    A record whose delivery is in flight counts as not delivered. Equal states give equal bytes.
     """
     return await client.gather({partition: _export(client, *partition) for partition in partitions})
 
@@ -157,9 +159,10 @@ async def export_state(
 async def import_state(
     client: Client, states: Mapping[TopicPartition, bytes]
 ) -> dict[TopicPartition, ClientError | None]:
-    """Merge exported states into delay topics that are being imported, as far as they have the
-    records.
+    """Mark records of copied delay topics as delivered, cancelled or refused, as the results of
+    `export_state` for the original partitions say.
 
+    The topics must still be in import mode, and only the records that they already have are marked.
     It is safe to repeat this, or to import an older state after a newer one.
     """
     return await client.gather(
@@ -168,12 +171,14 @@ async def import_state(
 
 
 def all_done(end: int) -> bytes:
-    """Return an exported state in which no record below the offset `end` waits for delivery."""
+    """Build the delivery state of a delay topic's partition, in the format of `export_state`, in
+    which no record below the offset `end` waits for delivery."""
     return _encode_state([(end, _UNBOUNDED, _UNBOUNDED)] if end else [], [], [], [])
 
 
 def includes(state: bytes, other: bytes) -> bool:
-    """Return whether `state` covers every record that `other` has as done, cancelled or refused.
+    """Compare two exported delivery states of a delay topic's partition. Return whether `state`
+    accounts for every record that `other` marks as delivered, cancelled or refused.
 
     Comparing bytes is not enough, because a merged state may encode the same facts differently.
     """
@@ -194,10 +199,12 @@ def includes(state: bytes, other: bytes) -> bool:
 
 
 async def _export(client: Client, topic: str, partition: int) -> bytes:
-    """Read a partition's state page by page, while the delay topic keeps delivering.
+    """Read which records of a delay topic's partition are delivered, cancelled or refused, in
+    several requests, and encode that as bytes.
 
-    Progress ends cancellations and adds refused records. So it is read after the cancellations and
-    before the refused records, and the result misses neither.
+    Deliveries go on meanwhile. As they advance, the broker forgets the cancellations that they have
+    passed, and may add refused records. So the delivery position is read after the cancellations
+    and before the refused records, and the result misses neither.
     """
     times: list[int] = []
     offsets: list[int] = []

@@ -27,19 +27,22 @@ _TOPICS_AT_ONCE: Final = 500
 
 
 class ImportPiece(NamedTuple):
-    """Holds all the batches that the source partition has at the offsets `offset` to `end` - 1."""
+    """Holds a range of a source partition to copy into a target partition with its offsets
+    preserved: all batches at the offsets `offset` to `end` - 1."""
 
     offset: int
-    """The piece starts here, which must not be beyond the target partition's end offset."""
+    """This is the first offset of the range to import. It must not be beyond the target partition's
+    end offset."""
     batches: Buffer
-    """The batches are in order and have their original offsets, without transaction markers or
-    aborted batches. Records below `offset` are skipped."""
+    """These are the record batches to import, in order and with their original offsets. Transaction
+    markers and aborted batches must be left out. Records below `offset` are skipped."""
     end: int
     log_start: int = 0
-    """The target deletes its records below this offset, but not beyond the piece's end."""
+    """The import advances the target partition's log start offset to this, or to `end` if that is
+    lower, which deletes the records before it."""
     topic_id: bytes = bytes(16)
-    """This is the target topic's id, so that no other topic of that name is filled. Zero matches
-    any."""
+    """This is the id of the topic to import into, so that a recreated topic of the same name is not
+    written by mistake. All zeros match any topic."""
 
 
 class Filled(NamedTuple):
@@ -50,15 +53,19 @@ class Filled(NamedTuple):
 
 
 async def require(client: Client) -> None:
-    """Raise ClientError unless this cluster supports imports and this user may make them."""
+    """Raise ClientError unless the cluster supports importing batches with their original offsets
+    (the ImportBatches request), and the user is permitted to do so."""
     await client.request(ANY, wire.import_batches.ImportBatchesRequest(), idempotent=True)
 
 
 async def append(
     client: Client, pieces: Mapping[TopicPartition, ImportPiece]
 ) -> dict[TopicPartition, Filled | ClientError]:
-    """Append to each partition what it lacks of its piece, and wait for the commit. Repeating is
-    safe."""
+    """Append batches from another log to each partition with their original offsets, and wait until
+    they are committed.
+
+    Records that a partition already has are skipped, so the call is safe to repeat.
+    """
     left: dict[TopicPartition, ImportPiece] = {}
     found: dict[TopicPartition, Filled | ClientError] = {}
 
@@ -96,7 +103,8 @@ async def append(
 
 
 def _first_part(piece: ImportPiece) -> ImportPiece:
-    """Cut a piece down to the number of batches that a broker takes from one request."""
+    """Shorten a range of batches to import, so that it has no more batches than a broker accepts
+    for a partition in one request."""
     data, position = memoryview(piece.batches), 0
     try:
         for _ in range(BATCHES_MAX):
@@ -110,8 +118,8 @@ def _first_part(piece: ImportPiece) -> ImportPiece:
 
 
 def _rest(piece: ImportPiece, offset: int) -> ImportPiece:
-    """Return the part of a piece that a log ending at `offset` lacks. Bad batches raise
-    KafkaError."""
+    """Return a range of batches to import without its records below `offset`, which the target log
+    already has. Invalid batches raise KafkaError."""
     data: Buffer = memoryview(piece.batches)
     while data and (header := parse_header(data)).base_offset < offset:
         first, data = data[: header.size], data[max(1, header.size) :]
@@ -158,7 +166,8 @@ async def _send(
 
 
 async def sources(client: Client, names: Iterable[str], to: Destination = ANY) -> dict[str, str]:
-    """Return the `import.source` of those of the named topics that are being imported."""
+    """Find which of the named topics are being filled from another log, and return the setting
+    `import.source` of each, which names that source."""
     wanted, found = list(names), {}
     for at in range(0, len(wanted), _TOPICS_AT_ONCE):
         some, gone = wanted[at : at + _TOPICS_AT_ONCE], [ErrorCode.UNKNOWN_TOPIC_OR_PARTITION]
@@ -170,9 +179,11 @@ async def sources(client: Client, names: Iterable[str], to: Destination = ANY) -
 
 
 async def open_topics(client: Client, names: Iterable[str]) -> None:
-    """End the import of topics for good, and wait until all running brokers accept producers.
+    """Permanently end the import mode of topics that were filled from another log, so that ordinary
+    producers may write to them.
 
-    The wait matters because a producer would not retry a refusal.
+    This waits until all running brokers know of the change, because a producer that one of them
+    refused would not retry.
     """
     wanted = list(names)
     for at in range(0, len(wanted), _TOPICS_AT_ONCE):

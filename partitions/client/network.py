@@ -27,7 +27,8 @@ class ClientConnection(Protocol):
         """Connect, set up TLS and authenticate, unless the connection is open already."""
 
     def request(self, request: wire.Request[R], version: int, timeout_s: float) -> Awaitable[R]:
-        """Send a request. The response may contain error codes."""
+        """Send a request in this API version, and wait up to `timeout_s` for the response. Error
+        codes in the response are not raised, but left for the caller to check."""
 
     def close(self) -> None:
         """Close the connection at once. The broker may still execute requests that were sent."""

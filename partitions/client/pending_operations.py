@@ -1,4 +1,5 @@
-"""Requests, lists and cancels the controller's pending operations."""
+"""Requests, lists and cancels the long-running operations that the controller carries out by
+itself, such as decommissioning or replacing a broker."""
 
 from __future__ import annotations
 
@@ -13,10 +14,12 @@ from partitions.errors import ErrorCode
 
 
 async def request(client: Client, action: str, broker: int, successor: int = -1) -> None:
-    """Ask the controller to start an operation on a broker.
+    """Ask the controller to start a long-running operation on a broker. `action` is one of these:
 
-    `action` is `decommission`, `replace`, `refill` (re-replicate), or `recreate` for what the
-    broker has lost.
+    - `decommission` moves all replicas off the broker.
+    - `replace` gives its replicas to the broker `successor`.
+    - `refill` copies its lost replicas back to it.
+    - `recreate` starts the partitions anew whose only replica it has lost.
     """
     body = wire.alter_wishes.AlterWishesRequest(
         action=action, broker_id=broker, successor_id=successor
@@ -38,8 +41,8 @@ async def listed(client: Client) -> Sequence[wire.list_wishes.PendingOperation]:
 
 
 async def _request(client: Client, body: wire.Request[R], *, idempotent: bool = False) -> R:
-    """Send a request for the controller, and go to it directly if a broker is too old to forward
-    it."""
+    """Send a request to the controller, normally through any broker. If that broker's release is
+    too old to forward the request, look up the controller and send it there directly."""
     try:
         return await client.request(CONTROLLER, body, idempotent=idempotent)
     except ClientError as error:

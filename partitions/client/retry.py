@@ -21,8 +21,11 @@ TRANSIENT: Final = frozenset(code for code in ErrorCode if code.retriable) - {
     ErrorCode.SHARE_SESSION_NOT_FOUND,
     ErrorCode.INVALID_SHARE_SESSION_EPOCH,
 }
-"""These are the retriable error codes that go away by themselves. Kafka's other retriable codes are
-results, such as that a topic does not exist, or call for a different request."""
+"""The client retries these error codes by default, because their cause goes away by itself.
+
+Some codes that Kafka calls retriable are left out. They are a final answer, such as that a topic
+does not exist, or need a different request.
+"""
 
 READS: Final = frozenset(
     [

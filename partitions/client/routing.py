@@ -95,8 +95,8 @@ class RoutingTable:
         self._turn = 0
 
     def in_turn(self) -> list[Address]:
-        """Return the addresses to try if any broker will do. The same one is first until
-        `rotate`."""
+        """Return all known broker addresses, in the order to try them for a request that any broker
+        can serve. The same address stays first until `rotate` is called."""
         addresses = list(dict.fromkeys([*self.bootstrap, *self.brokers.values()]))
         first = self._turn % len(addresses)
         return addresses[first:] + addresses[:first]

@@ -40,11 +40,13 @@ class SocketNetwork:
         on_slow_lookup: Callable[[str], None] | None = None,
         doubts_settings: bool = False,
     ) -> None:
-        """`lookup_s` is the timeout for DNS, where that is longer than the timeout for connecting.
+        """Store the settings that apply to all of a client's connections.
 
-        With `doubts_settings`, a connection that is closed on a read-only request is taken to mean
-        that the port wants TLS or authentication. That lasts until a broker has served a request
-        other than ApiVersions, which needs no authentication.
+        A DNS lookup may take `lookup_s` seconds, or the timeout for connecting if that is longer.
+
+        With `doubts_settings`, if a broker closes the connection on a read-only request, the error
+        says that the port probably wants TLS or authentication. That guess is no longer made once a
+        broker has served a request other than ApiVersions, which needs no authentication.
         """
         self.client_id = client_id
         self.security = security

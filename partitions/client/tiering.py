@@ -1,6 +1,7 @@
 """Inspects and controls tiered storage: the object store's contents, and the state of partitions.
 
-Brokers of earlier releases lack these APIs, and are asked through special settings instead.
+This uses quorate's own APIs. Brokers of earlier releases lack them, and take the same queries and
+commands as special config resources and keys.
 """
 
 from __future__ import annotations
@@ -65,8 +66,8 @@ async def stored_partitions(
 async def take_over(
     client: Client, *, validate_only: bool = False, force: bool = False
 ) -> wire.take_over_object_store.TakeOverObjectStoreResponse:
-    """Make this cluster the owner of its tiered objects. The response tells whether that was
-    done."""
+    """Make this cluster the owner of its objects in tiered storage, in place of another cluster
+    with the same cluster id. The response tells whether that was done."""
     request = wire.take_over_object_store.TakeOverObjectStoreRequest(
         validate_only=validate_only, force=force
     )
@@ -74,8 +75,8 @@ async def take_over(
 
 
 async def _from_object_store(client: Client, request: wire.Request[_R]) -> _R:
-    """Send a request that uses the object store. Store errors are not retried: the broker did
-    that."""
+    """Send a request for which the broker has to access the object store. If that access fails, the
+    error is raised without a retry, because the broker has already retried."""
     response = await client.request(
         ANY, request, accept=[ErrorCode.KAFKA_STORAGE_ERROR], wait_s=WAIT_S
     )
@@ -129,9 +130,11 @@ def _values(state: wire.describe_tiers.PartitionTiers) -> dict[str, Any]:
 async def resume(
     client: Client, leader: Destination, topic_partition: TopicPartition, stop_id: str
 ) -> None:
-    """Make a leader resume tiering, and give up the objects because of which it has stopped.
+    """Make a partition's leader resume its uploads to the object store. It has stopped them on
+    finding objects there that its log does not refer to, and now abandons those objects.
 
-    `stop_id` identifies that stop, as the partition's tiering state reports it.
+    `stop_id` comes from the partition's tiering state, and ensures that only the objects reported
+    there are abandoned.
     """
     request = wire.resume_tiering.ResumeTieringRequest(
         topic=topic_partition.topic, partition=topic_partition.partition, stop_id=stop_id

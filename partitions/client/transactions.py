@@ -28,7 +28,8 @@ partitions have the marker yet."""
 _TOPIC: Final = "__transaction_state"
 _IDS_AT_ONCE: Final = 500
 _PARTITIONS_AT_ONCE: Final = 10
-"""A broker describes at most 100,000 producers per request, and a partition has up to 10,000."""
+"""One DescribeProducers request names at most this many partitions. A partition has up to 10,000
+producers, and a broker describes at most 100,000 per request."""
 
 
 class DescribedTransaction(NamedTuple):
@@ -63,8 +64,8 @@ class Hanging(NamedTuple):
 
     found: list[OpenTransaction]
     coordinated: list[DescribedTransaction]
-    """These are the transactional ids that coordinators know for producers with open
-    transactions."""
+    """These are the coordinators' descriptions of the producers that have open transactions in the
+    searched partitions. A transaction that none of them covers may be hanging."""
     coordinators: list[int]
     failures: dict[TopicPartition, ClientError]
     """These partitions could not be searched, because of these errors."""

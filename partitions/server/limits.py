@@ -56,7 +56,8 @@ NOT_AUTHENTICATED = (
     "before authentication, or after the end of its session: clients of this listener need "
     "security.protocol, sasl.mechanism and their credentials"
 )
-"""This text follows an API's name in the message that refuses an unauthenticated request."""
+"""When a client sends a request without being authenticated, the error message has the API's name
+followed by this text."""
 
 
 _GUESSES = (

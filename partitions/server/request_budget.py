@@ -1,4 +1,4 @@
-"""The memory budget for the requests of all connections: `queued.max.request.bytes`.
+"""Limits the memory for the requests (frames) of all connections to `queued.max.request.bytes`.
 
 It covers incomplete frames and requests being processed. An incomplete frame needs a *grant*, a
 reservation of its full size, before more of it is read, and keeps the grant until it is answered.
@@ -15,7 +15,7 @@ ordinary batch behind the largest frames:
     large                   8/16
     complete when read      4/16, without a queue
 
-The host closes connections that hold a grant without progress while others wait
+The broker closes connections that hold a grant without progress while others wait
 (`host.stalled_clients`), so the queues always move.
 
 One address gets at most half of a share, or one frame, so that a slow client cannot use all of it.
@@ -39,10 +39,15 @@ ORDINARY_BYTES = 2 * 1024 * KIB
 """Frames up to this size count as ordinary, which covers batches within the default
 `message.max.bytes`."""
 SMALL_PARTS, ORDINARY_PARTS, UNANSWERED_PARTS, PARTS = 1, 3, 4, 16
-"""Small, ordinary and already complete frames get these sixteenths of the budget. The other half is
-for large frames, and no frame may be larger than that (`metadata.settings.consistency`)."""
+"""The memory budget for requests is divided in sixteenths: 1 for partly received requests up to 64
+KiB, 3 for those up to 2 MiB, and 4 for requests that arrived whole and are not answered yet.
+
+The other half is for larger requests, and no request may be larger than that half
+(`metadata.settings.consistency`).
+"""
 ADDRESS_PARTS = 2
-"""One client address may hold at most a queue's share of the budget divided by this."""
+"""Each size class of requests has its own share of the memory budget. One client IP address may
+hold at most that share divided by this, or a single request."""
 READ_BYTES = 256 * KIB
 CONTENDED_READ_BYTES = 4 * KIB
 
@@ -54,8 +59,11 @@ class Waiter(Protocol):
     """This is the client's IP address, without its port."""
 
     def granted(self) -> None:
-        """Learn that the requested memory is reserved. This runs inside `release`, so only schedule
-        work."""
+        """Tell the waiting connection that the memory it has asked for is now reserved.
+
+        This is called while the budget is in the middle of freeing another request's memory, so it
+        must only schedule work for later.
+        """
 
 
 class RequestBudgetStatistics(NamedTuple):
@@ -68,7 +76,8 @@ class RequestBudgetStatistics(NamedTuple):
 
 
 class _Queue:
-    """Reserves memory for the frames of one size class, and queues the sessions that must wait."""
+    """Manages the share of the request memory budget that belongs to one size class of requests,
+    and queues the connections that must wait for it."""
 
     __slots__ = ("_held", "_limit", "used", "waiting")
 
@@ -78,27 +87,30 @@ class _Queue:
         """This has the reserved bytes, by client address."""
         self.used = 0
         self.waiting: OrderedDict[str, OrderedDict[Waiter, int]] = OrderedDict()
-        """This has the waiting sessions and their frame sizes by address, the next address
-        first."""
+        """This maps each client IP address to its connections that wait for memory, with the size
+        that each needs. The address to be served next comes first."""
 
     def fits(self, size: int) -> bool:
-        """Return whether the share has space for a frame of this size.
+        """Return whether this size class's share of the memory budget has space for a request of
+        `size` bytes.
 
-        A frame larger than the whole share is admitted alone, so that every frame gets its turn.
+        A request larger than the whole share fits when nothing else is reserved, so that it does
+        not wait forever.
         """
         return self.used + size <= self._limit or not self.used
 
     def may(self, address: str, size: int) -> bool:
-        """Return whether `address` stays within its half of the share with another frame of `size`
-        bytes."""
+        """Return whether the client IP `address` may reserve another `size` bytes. It may if it
+        holds nothing yet, or would then hold at most half of this size class's memory."""
         held = self._held.get(address, 0)
         return not held or held + size <= self._limit // ADDRESS_PARTS
 
     def next(self) -> tuple[Waiter, int] | None:
-        """Return the session that is next in line and its frame size, whether or not there is
-        space.
+        """Return the waiting connection that is next in line for memory, and the size that it
+        needs, whether or not that much is free.
 
-        Addresses that have reached their half of the share are skipped. There can only be a few.
+        Client addresses that would exceed their limit, half of this size class's memory, are
+        skipped. There can only be a few of them.
         """
         for address, waiters in self.waiting.items():
             waiter, size = next(iter(waiters.items()))
@@ -112,7 +124,8 @@ class _Queue:
         self._held[address] = self._held.get(address, 0) + size
 
     def release(self, address: str, size: int) -> None:
-        """Free `size` bytes that `take` has reserved for `address`."""
+        """Free `size` bytes of request memory that `take` has reserved for the client IP
+        `address`."""
         self.used -= size
         left = self._held.pop(address, 0) - size
         assert left >= 0, "more bytes given back than were granted"
@@ -124,7 +137,8 @@ class _Queue:
         self.waiting.setdefault(waiter.address, OrderedDict())[waiter] = size
 
     def leave(self, waiter: Waiter) -> None:
-        """Remove a session from the queue, and move its address to the back of the line."""
+        """Remove a connection from the queue for memory. Other waiting connections from its IP
+        address go to the back of the line, so that addresses are served round-robin."""
         waiters = self.waiting[waiter.address]
         del waiters[waiter]
         if waiters:
@@ -148,23 +162,23 @@ class RequestBudget:
         large = limit - small - ordinary - self.unanswered_max
         self._queues = (_Queue(small), _Queue(ordinary), _Queue(large))
         self.unanswered_bytes = 0
-        """This counts the bytes of unanswered frames that were complete when read, and so had no
-        grant."""
+        """This counts the bytes of the requests that arrived whole, and so needed no memory
+        reserved in advance, and that are not answered yet."""
         self.read_bytes = READ_BYTES
         """A socket read may take at most this many bytes while the next frame's size is unknown."""
 
     @property
     def is_contended(self) -> bool:
-        """Return whether memory is short: a session waits for it, or unanswered requests fill their
-        share."""
+        """Return whether the memory for requests is short: some connection is waiting for it, or
+        the unanswered requests that arrived whole have used up their share of the budget."""
         return self.read_bytes != READ_BYTES
 
     def delays_others(self, address: str, size: int) -> bool:
-        """Return whether the memory reserved for a frame of `size` bytes from `address` makes
-        others wait.
+        """Return whether other connections are waiting for the memory that a request of `size`
+        bytes from the client IP `address` holds.
 
-        A session of another address that only waits because that address has reached its half does
-        not count.
+        A connection from another address does not count if it only waits because that address has
+        reached its own limit.
         """
         queue = self._queue(size)
         full = self.unanswered_bytes >= self.unanswered_max
@@ -200,13 +214,15 @@ class RequestBudget:
             self._grant(queue)
 
     def hold(self, size: int) -> None:
-        """Count a frame that was complete when read, until it is answered."""
+        """Count the `size` bytes of a request that arrived whole against the memory budget, until
+        `answered` is called."""
         self.unanswered_bytes += size
         if self.unanswered_bytes >= self.unanswered_max:
             self.read_bytes = CONTENDED_READ_BYTES
 
     def answered(self, size: int) -> None:
-        """Stop counting the bytes that `hold` has counted, because their request is answered."""
+        """Stop counting a request's `size` bytes against the memory budget, because it is answered.
+        This undoes `hold`."""
         self.unanswered_bytes -= size
         if self.is_contended:
             self._relax()

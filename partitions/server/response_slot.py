@@ -20,10 +20,11 @@ _PREFIX = struct.Struct(">ii").pack
 
 
 class Slot:
-    """Holds one request's place in its connection's queue of responses.
+    """Holds one request's place in its connection's queue of responses, which are sent in the order
+    of the requests.
 
     `buffers` is None until the response is ready. Until then, the request counts against the
-    request budget.
+    broker's memory budget for requests.
     """
 
     __slots__ = (
@@ -48,15 +49,17 @@ class Slot:
         self.buffers: list[Buffer] | None = None
         self.pending: Pending[Any] | None = None
         self.granted = 0
-        """This is the request's size if memory was reserved for it while it was incomplete, and
-        else 0."""
+        """If the request arrived in several reads, this is the memory in bytes that was reserved
+        for it in advance. Otherwise it is 0."""
         self.held = 0
-        """This is the request's size if it was complete when it was read, and else 0."""
+        """If the request arrived whole, this is its size, which counts against the memory budget
+        for requests until it is answered. Otherwise it is 0."""
         self.limits: ClientLimits | None = None
         """These are the client's quotas, or None if none applies to this request."""
 
     def release(self, request_budget: RequestBudget, address: str) -> None:
-        """Return the request's bytes to the request budget, once it is answered or cancelled."""
+        """Stop counting this request against the broker's memory budget for requests. Call this
+        once it is answered or cancelled."""
         if self.held:
             request_budget.answered(self.held)
         elif self.granted:

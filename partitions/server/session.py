@@ -1,9 +1,10 @@
 """Runs one client connection without its socket: frames in, responses out, in request order.
 
-The host owns the receive buffer. It passes the received bytes to `consume`, which handles every
-complete frame in them and returns how many bytes it used and how many the next frame needs. Then
-the host writes the result of `take_output` and reports it with `sent`. A *grant* is memory that
-`request_budget` has reserved for an incomplete frame. Rules:
+The *host* is the code that owns the socket and the receive buffer. It passes the received bytes to
+`consume`, which handles every complete frame (a size-prefixed request) in them and returns how many
+bytes it used and how many the next frame needs. Then the host writes the result of `take_output`
+and reports it with `sent`. A *grant* is memory that `request_budget` has reserved for an incomplete
+frame. Rules:
 
 - Requests take effect in order: each is handled when all earlier ones are answered, so a read sees
   every earlier write of its connection. Only writes whose effects are ordered anyway may overlap
@@ -171,12 +172,14 @@ class KafkaSession:
         self._limits = self._all_limits = limits
         self._request_budget = request_budget
         self._requested = 0
-        """This is the size of the incomplete frame while it waits for memory, and otherwise 0."""
+        """While a partly received request waits for space in the broker's memory budget for
+        requests, this is that request's full size. Otherwise it is 0."""
         self._granted = 0
-        """This is the size of the incomplete frame once memory is reserved for it, and otherwise
-        0."""
+        """This is the memory, in bytes, that is reserved for the request that is being received, or
+        0 if none is reserved."""
         self._buffered = 0
-        """This counts the bytes that the host has buffered while requests are delayed."""
+        """This counts the bytes that were read from the socket but cannot be handled yet. They
+        count against the broker's memory budget for requests."""
         self._log = log
         self._on_output = on_output
         self._apis = BY_KEY
@@ -185,12 +188,12 @@ class KafkaSession:
         self._slots: deque[Slot] = deque()
         self._output: list[Buffer] = []
         self._unwatch: Callable[[], None] | None = None
-        """While the response budget is exhausted, this cancels the wait for it. Otherwise it is
-        None."""
+        """While the connection waits for space in the broker's memory budget for unsent responses,
+        calling this cancels that wait. Otherwise it is None."""
         self._backlog = services.disk_backlog
         self._unwatch_disk: Callable[[], object] | None = None
-        """While a Produce request waits for the disk, this cancels that wait. Otherwise it is
-        None."""
+        """While a Produce request is delayed because too much written data is not synced to disk
+        yet, calling this cancels that wait. Otherwise it is None."""
         self._consuming = False
         self._delayed = False
         """If this is set, the next request has to wait until the earlier ones are answered."""
@@ -206,10 +209,11 @@ class KafkaSession:
         self.listener = listener
         self.principal: Principal = ANONYMOUS
         self.unsent_bytes = 0
-        """This counts the bytes of responses that the host has not yet reported as sent."""
+        """This counts the bytes of encoded responses that have not been written to the socket
+        yet."""
         self.close_reason: str | None = None
-        """Once this is set, the host must send the rest of `take_output` and close the
-        connection."""
+        """This says why the connection has to be closed, or is None. Once it is set, the socket's
+        owner must write what `take_output` still returns, and then close the socket."""
         self._sasl_rules = services.authentications.begin(self)
         if self._sasl_rules is not None:
             self._limits = unauthenticated_limits(limits, self._sasl_rules.request_bytes_max)
@@ -217,10 +221,10 @@ class KafkaSession:
 
     @property
     def is_delayed(self) -> bool:
-        """Return whether the next request waits for earlier responses, the disk or the client's
-        quota.
+        """Return whether the connection's next request has to wait: for earlier requests to be
+        answered, for the disk to catch up with writes, or for a quota's throttle time to end.
 
-        A request for which memory is already reserved does not wait for the quota.
+        A partly received request for which memory is already reserved is not delayed by the quota.
         """
         if self._unwatch_disk is not None or (self._throttled is not None and not self._granted):
             return True
@@ -247,12 +251,16 @@ class KafkaSession:
         )
 
     def consume(self, data: memoryview) -> tuple[int, int]:
-        """Handle the complete frames at the start of `data`, and return (bytes used, bytes needed).
+        """Handle the complete requests at the start of the received bytes, and return (bytes used,
+        bytes needed).
 
-        `data` must be writable, because batches are stamped in place. No view of it is kept.
-        "Needed" counts from the first unused byte. It covers a size prefix, also a header while
-        requests are pending, or a complete frame, and is 0 while no request may be handled.
-        Afterwards `wants_read` is false if no memory could be reserved for the incomplete frame.
+        "Needed" is how many bytes, from the first unused one, must be present before the next call
+        can make progress. That is a size prefix, a size prefix and a header while requests are
+        pending, or a whole request. It is 0 while no request may be handled.
+
+        `data` must be writable, because the headers of record batches are filled in without a copy.
+        No view of it is kept. Afterwards `wants_read` is false if no memory could be reserved for a
+        partly received request.
         """
         used, end, needed = 0, len(data), 0
         if self._buffered:
@@ -283,8 +291,12 @@ class KafkaSession:
         return used, needed
 
     def _next(self, data: memoryview, at: int) -> tuple[int, int]:
-        """Return (end of the frame at `at`, 0) if it can be handled now, and else (0, bytes
-        needed)."""
+        """Check whether the request that starts at position `at` of `data` can be handled now. If
+        so, return (its end position, 0).
+
+        Otherwise return (0, the number of bytes from `at` that must have arrived first), or (0, 0)
+        if the request is invalid or has to wait for something else.
+        """
         have = len(data) - at
         if self._bare and self._slots and have:
             self._delayed = True  # the pending answer decides whether a token or a request follows
@@ -315,9 +327,11 @@ class KafkaSession:
         return at + needed, 0
 
     def _may_overlap(self, data: memoryview, at: int) -> bool:
-        """Return whether the request at `at` may be handled while earlier ones are pending.
+        """Return whether the request at position `at` of `data` may be handled before the earlier
+        ones are answered. That requires them all to have the same API, and one that allows
+        pipelining.
 
-        Checking the last pending request is enough, because all pending ones are of one API.
+        All pending requests therefore have the same API, so checking the last one is enough.
         """
         (key,) = _KEY(data, at + SIZE_BYTES)
         api = self._slots[-1].api
@@ -347,13 +361,14 @@ class KafkaSession:
             self._requested = size
 
     def granted(self) -> None:
-        """Let the host read on, because the request budget has reserved memory for the incomplete
-        frame."""
+        """Resume reading from the socket, because the memory that a partly received request was
+        waiting for has been reserved."""
         self._granted, self._requested = self._requested, 0
         self._wake()
 
     def _release_grant(self) -> None:
-        """Give back all request memory that no pending request owns, and stop waiting for more."""
+        """Free the memory that this connection has reserved for requests that are not being handled
+        yet, or cancel its wait for such memory."""
         granted, requested = self._granted, self._requested
         self._granted = self._requested = 0
         if granted:
@@ -368,8 +383,8 @@ class KafkaSession:
         self._apis = {key: BY_KEY[key] for key in AUTHENTICATION_APIS}
 
     def expect_bare_tokens(self) -> None:
-        """Treat frames as raw SASL tokens without a request header, until `authenticated` is
-        called."""
+        """Treat the client's next frames as raw SASL tokens without a Kafka request header, as
+        version 0 of SaslHandshake requires. That lasts until `authenticated` is called."""
         assert self._sasl_rules is not None
         self._bare = True
         self._limits = unauthenticated_limits(self._all_limits, self._sasl_rules.request_bytes_max)
@@ -398,8 +413,8 @@ class KafkaSession:
         return output
 
     def sent(self, size: int) -> None:
-        """Record that `size` bytes from `take_output` were written to the socket, and free their
-        budget."""
+        """Record that `size` bytes from `take_output` were written to the socket, so that they no
+        longer count against the broker's memory budget for responses."""
         size = min(size, self.unsent_bytes)  # 0 after `close`
         self.unsent_bytes -= size
         self._sent_bytes += size
@@ -419,10 +434,11 @@ class KafkaSession:
         self._responses.release(unsent, self.address)
 
     def hung_up(self) -> None:
-        """Stop waiting for responses, because the client has disconnected while requests were
-        delayed.
+        """Record that the client has disconnected while some of its requests were waiting their
+        turn. Pending responses are cancelled, and later ones are dropped.
 
-        The host should keep calling `consume`, so that the requests already received take effect.
+        The socket's owner should keep calling `consume`, so that the requests already received take
+        effect.
         """
         self._abandoned = True
         self._end_throttle()
@@ -465,10 +481,12 @@ class KafkaSession:
     def _past_limit(
         self, api: ServedApi[Any], frame: memoryview, reason: str, decodes: bool = True
     ) -> None:
-        """Refuse an oversized request with an error code if possible, or else close the connection.
+        """Refuse an oversized request with an error response if possible, or else close the
+        connection.
 
-        After a closed connection, the client would only send the request again. If the response has
-        error codes only for its items, the request has to be decoded first.
+        An error response is better, because after a closed connection the client would send the
+        request again. If the API has no top-level error code, the request is decoded first, so that
+        each of its items can get the error.
         """
         key, version, correlation_id = wire.peek_header(frame)
         body = wire.stand_in(key, version)
@@ -635,7 +653,8 @@ class KafkaSession:
             self._wake()
 
     def _encode(self, slot: Slot, body: Any) -> list[Buffer] | None:
-        """Encode a response, update the counters, and charge the response budget.
+        """Encode a response, update the API's metrics, and count its bytes against the broker's
+        memory budget for unsent responses.
 
         If encoding fails, which is a bug, close the connection and return None.
         """
@@ -697,7 +716,9 @@ class KafkaSession:
         self.broken(_place(key), error)
 
     def broken(self, place: str, error: Exception) -> None:
-        """Report an unexpected exception to the broker's `Boundary`, and close the connection."""
+        """Close the connection after an unexpected exception, and pass the exception to the
+        broker's central handler for such bugs (`raftlog.boundary`). `place` names where it was
+        caught."""
         boundary_of(self._services.reactor).contain(place, error)
         self.end(f"{place}: an unexpected {type(error).__name__} in the broker")
 

@@ -34,8 +34,8 @@ class Frames:
         self._prefix = b""
         """This holds the first bytes of a size prefix whose rest has not arrived."""
         self._frame = BytesIO()
-        """An incomplete frame is collected in a buffer of its size, which becomes the result
-        without another copy."""
+        """This collects the bytes of a response that has only partly arrived. It is allocated with
+        the response's full size, so that its content can be returned without another copy."""
         self._missing = 0
 
     def cut(self, data: Buffer) -> list[bytes]:

@@ -37,8 +37,9 @@ REQUEST_ELEMENTS_MAX = 100_000
 """A request may have this many array elements and tagged fields in total. Decoding them takes at
 worst some 20 MB of objects and a tenth of a second."""
 UNAUTHENTICATED_ELEMENTS_MAX = 1_000
-"""This lower limit on elements applies to ApiVersions and the SASL requests, which are read before
-authentication. They have no arrays."""
+"""An ApiVersions or SASL request may have at most this many array elements and tagged fields in
+total. The limit is low because these requests are decoded before authentication, and they have no
+arrays."""
 _AUTHENTICATION_SCHEMAS = ("api_versions", "sasl_authenticate", "sasl_handshake")
 STRING_BYTES_MAX = 2**15 - 1
 
@@ -55,9 +56,11 @@ def _too_many(most: int) -> None:
 
 
 def _repaired(data: Buffer) -> str:
-    """Decode invalid UTF-8 with replacement characters, unless the result is too long for a string.
+    """Decode a string that is not valid UTF-8, with a replacement character for each bad sequence.
 
-    A replacement takes three bytes, and the string may have to be sent back or stored.
+    Raise MalformedFrame if the result exceeds the protocol's limit for strings. That can happen
+    since a replacement takes three bytes, and it matters because the string may have to be sent
+    back or stored.
     """
     text = str(data, "utf-8", "replace")
     if len(text.encode()) > STRING_BYTES_MAX:
@@ -93,7 +96,8 @@ class _Decoder:
         self._classes = classes
         self._version = version
         self._budget = 0
-        """The decoder allows this many elements in total, or any number if this is 0."""
+        """The generated decoder accepts at most this many array elements and tagged fields in one
+        message. 0 means no limit."""
         self._flexible = version >= schema.flexible
         self._source = FunctionSource(_SCOPE)
         self._run: list[tuple[str, str]] = []
@@ -193,7 +197,8 @@ class _Decoder:
             self._nested(target, field.type)
 
     def _flush(self) -> None:
-        """Emit the pending run of fixed-size fields as one unpack."""
+        """Generate one `struct` unpack call that reads all the consecutive fixed-size fields
+        collected so far."""
         if not self._run:
             return
         code = ">" + "".join(code for _, code in self._run)
@@ -205,8 +210,11 @@ class _Decoder:
         self._run = []
 
     def _length(self, code: str, flexible: bool) -> str:
-        """Emit code that reads a length along with the pending fixed-size fields. Negative means
-        null."""
+        """Generate code that reads the length prefix of a string, bytes or an array, and return the
+        name of its variable. A negative length means null.
+
+        The fixed-size fields just before the prefix are read in the same `struct` call.
+        """
         n = self._source.fresh("n")
         self._run.append((n, "B" if flexible else code))
         self._flush()

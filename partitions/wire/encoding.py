@@ -19,16 +19,20 @@ from partitions.wire.source import FunctionSource
 from partitions.wire.varints import write_uvarint
 
 _COPIED_RECORDS_BYTES = 4096
-"""Record data up to this size is copied, which is cheaper than two more buffers in a gathering
-write."""
+"""Record data up to this many bytes is copied into the encoded message. Larger data stays a
+separate buffer for a vectored write, which only pays off above this size."""
 
 _SMALL_ARRAY = 16
 """Integer arrays below this many elements use a precompiled `struct`."""
 
 EXPLANATION_CHARACTERS_MAX = 8191
 _EXPLANATIONS = ("error_message", "status_detail")
-"""These fields may quote a request, so they are truncated. A string has at most 32,767 bytes: older
-versions have no space for more, and Java's client refuses more in any version."""
+"""The encoder truncates fields whose names end like this, because they may quote a request and so
+be of any length.
+
+A string may have at most 32,767 bytes: older API versions cannot encode more, and Java's client
+refuses more in any version.
+"""
 
 _SCOPE = {"wuv": write_uvarint, "pack": struct.pack, "pack_size": struct.Struct(">i").pack_into}
 
@@ -140,7 +144,8 @@ class _Encoder:
             self._flush()
 
     def _flush(self) -> None:
-        """Emit the pending run of fixed-size fields as one pack."""
+        """Generate one `struct` pack call that writes all the consecutive fixed-size fields
+        collected so far."""
         if not self._run:
             return
         code = ">" + "".join(code for _, code in self._run)
@@ -149,9 +154,10 @@ class _Encoder:
         self._run = []
 
     def _length(self, n: str, code: str, flexible: bool) -> None:
-        """Emit code that writes length `n` along with the pending fixed-size fields.
+        """Generate code that writes the expression `n` as a length prefix, in the same `struct`
+        call as the fixed-size fields just before it.
 
-        In flexible versions, `n` must already be one higher than the real length.
+        In flexible versions (KIP-482), `n` must already be one higher than the real length.
         """
         if flexible:
             self._run.append((f"{n} if {n} < 128 else {n} & 127 | 128", "B"))
@@ -227,8 +233,8 @@ class _Encoder:
             self._flush()
 
     def _integers(self, v: str, n: str, code: str) -> None:
-        """Emit code that writes an array of numbers. A short one takes a single pack, with its
-        length."""
+        """Generate code that writes the array of numbers `v`, with the length prefix `n`. For a
+        short array, one precompiled `struct` call writes both."""
         src = self._source
         self._flush()
         length = "B" if self._flexible else "i"

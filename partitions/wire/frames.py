@@ -159,8 +159,12 @@ _data_encoder: Callable[..., _Codec] = cache(
 data_decoder: Callable[..., _Codec] = cache(
     lambda kind, version: _decoder(kind.SCHEMA, kind.__name__, version, "data")
 )
-"""This returns the compiled decoder for a class and a version, which long loops can call directly.
-See `compile_decoder`."""
+"""Given a message class and a version, this returns a cached function that decodes such a struct
+without a request or response header.
+
+Loops over many structs can call that function directly, instead of `decode_data`. `compile_decoder`
+describes it.
+"""
 
 
 def _decoded(decode: _Codec, frame: Buffer, schema: int | str, version: int) -> Any:

@@ -94,9 +94,12 @@ class WireSchema(NamedTuple):
     response: str
     structs: dict[str, tuple[WireField, ...]]
     stored: bool = False
-    """If this is set, the schema describes records of our own logs, which are decoded from `bytes`.
-    Then arrays have no limit, a null string is empty unless it is nullable, and whatever follows
-    the last known field is ignored."""
+    """This is True if the schema describes records that the broker stores in its internal logs, and
+    not network messages.
+
+    Their decoders take `bytes`, and are more lenient: arrays have no size limit, a null in a
+    non-nullable string becomes "", and bytes after the last known field are ignored.
+    """
     about: str = ""
     """For quorate's own requests, this is the API's description in the manual."""
 

@@ -26,9 +26,10 @@ def read_uvarint(buffer: Buffer, position: int) -> tuple[int, int]:
 
 
 def read_compact_length(buffer: Buffer, position: int) -> tuple[int, int]:
-    """Read a compact length, which is stored plus one, and return that and the position after it.
+    """Read the varint length prefix of a compact string or array (KIP-482). Return it as it is
+    stored, which is the length plus one, and the position after it.
 
-    The length overflows as Java's int does.
+    A length beyond 31 bits wraps around, as it does in Kafka's Java code.
     """
     value, position = read_uvarint(buffer, position)
     return (value - 1 + 2**31) % 2**32 - 2**31 + 1, position

@@ -112,10 +112,11 @@ def _positions(
 async def progress(
     client: Client, group: DescribedGroup, also: Iterable[TopicPartition] = ()
 ) -> GroupProgress:
-    """Return a group's offsets and lag.
+    """Return a group's committed offsets and lag, by partition.
 
-    The result covers the partitions that count for the lag (see `partitions.lag`), those assigned
-    to members, and those in `also`.
+    The result covers the partitions in which the group has commits, the other partitions of its
+    topics that count towards its lag (see `partitions.lag`), those assigned to members, and those
+    in `also`.
     """
     known = await positions(client, group.name, group.kind)
     return (await _compare(client, [(group, known)], also))[group.name]
@@ -159,8 +160,8 @@ async def _compare(
     groups: Sequence[tuple[DescribedGroup, Mapping[TopicPartition, GroupPosition]]],
     also: Iterable[TopicPartition] = (),
 ) -> dict[str, GroupProgress]:
-    """Compute each group's lag from its partitions' end offsets, and start offsets where it has no
-    commit."""
+    """Compute each group's lag by comparing its committed offsets with the partitions' end offsets.
+    Where a group has no commit, its lag counts from the log start offset."""
     unread, more = await _uncommitted(client, groups), set(also)
     wanted = {
         group.name: sorted({*known, *_assigned(group), *unread[group.name], *more})

@@ -27,14 +27,15 @@ R = TypeVar(
 ACCEPT, RELEASE, REJECT, RENEW = 1, 2, 3, 4
 """These are Kafka's acknowledge types for a delivered record."""
 UNUSED: Final = 113
-"""This acknowledge type releases a record without counting the delivery. Kafka and earlier releases
-refuse it."""
+"""This acknowledge type is quorate's own. It gives an acquired record back without increasing its
+delivery count. Apache Kafka and earlier releases of quorate refuse it."""
 JOINS, LEAVES = 0, -1
 """A heartbeat sends these as its member epoch to join or to leave the group."""
 BYTES_MAX: Final = 64 * 1024 * 1024
 CONNECT_S: Final = 3.0
 HELD_S: Final = 12.0
-"""A request may take this much extra time, because brokers can delay a response by up to 10 s."""
+"""This many seconds are added to the timeout of a share consumer's requests, because brokers can
+delay a response by up to 10 s."""
 PAUSE_S: Final = 0.2
 """The consumer backs off for this long after a failure."""
 LEADERS_S: Final = 30.0
@@ -72,8 +73,9 @@ class AcquiredRecord(NamedTuple):
     """This is the record's delivery count, including the current delivery."""
     session: ClientShareSession
     is_isolated: bool = False
-    """If this is set, the record may be what crashes consumers, so the member should process
-    nothing else meanwhile. A broker can only enforce that among its own partitions."""
+    """This is set if the broker suspects that the record crashes its consumers. The member should
+    then process no other record at the same time. The broker cannot enforce that, because the
+    member may have records from other brokers."""
 
 
 class Fetched(NamedTuple):
@@ -91,8 +93,8 @@ class Fetched(NamedTuple):
 async def heartbeat(
     client: Client, group: str, member: str, epoch: int, topics: Sequence[str], wait_s: float = 0
 ) -> wire.share_group_heartbeat.ShareGroupHeartbeatResponse:
-    """Send a share group heartbeat. The `epoch` JOINS joins, creating the group, and LEAVES
-    leaves."""
+    """Send a ShareGroupHeartbeat for `member`, and return the response. Pass JOINS as `epoch` to
+    join the group, which creates it if necessary, and LEAVES to leave it."""
     request = wire.share_group_heartbeat.ShareGroupHeartbeatRequest(
         group_id=group,
         member_id=member,
@@ -296,8 +298,8 @@ class ShareConsumer:
         return Client(network, bootstrap, timeout_s=CONNECT_S, retry=NO_RETRY)
 
     async def keep(self) -> None:
-        """Send a heartbeat and refresh the leaders when these are due. Call this often to stay a
-        member."""
+        """Keep this consumer in its share group: send a heartbeat if one is due, and look up the
+        partitions' leaders again if that is due. Call this often."""
         now_s = self._client.network.now_s()
         try:
             if now_s >= self._heartbeat_due_s:
@@ -327,7 +329,11 @@ class ShareConsumer:
             self._leaders_due_s = 0.0
 
     async def _find_leaders(self) -> None:
-        """Look up the leaders at the coordinator, which leads a partition and so is not cut off."""
+        """Look up the leaders of the assigned partitions.
+
+        The Metadata request goes to the group's coordinator. That broker leads a partition itself,
+        so it cannot be isolated from the cluster as an arbitrary broker might be.
+        """
         metadata = await self._client.metadata([self._topic], CoordinatorDestination(self._group))
         brokers = self._client.routes.brokers
         self._leaders = {}

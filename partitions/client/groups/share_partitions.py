@@ -1,4 +1,5 @@
-"""Asks a partition's leader about a share group."""
+"""Requests a share group's delivery state in one partition, such as its number of unfinished
+records, from the partition's leader."""
 
 from __future__ import annotations
 

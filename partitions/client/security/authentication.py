@@ -112,10 +112,10 @@ class Bearer:
         self._extensions = extensions
 
     def exchange(self, host: str) -> Exchange:
-        """Yield the OAUTHBEARER message with the token, and raise ClientError if the broker replies
-        to it.
+        """Yield the client's only OAUTHBEARER message, which has the token.
 
-        Apache Kafka rejects a token with a reply instead of an error code.
+        Raise ClientError if the broker's reply is not empty. That is how Apache Kafka rejects a
+        token, instead of with an error code.
         """
         pairs = {"auth": f"Bearer {self.token()}", **self._extensions}
         fields = "".join(f"{name}={value}\1" for name, value in pairs.items())

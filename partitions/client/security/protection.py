@@ -45,8 +45,8 @@ class Security(NamedTuple):
     """Error messages name this command-line option as the way to supply security settings."""
 
     def why_closed(self) -> str:
-        """Return advice to append to the error when a broker closes the connection at the first
-        request."""
+        """Return a hint about the TLS or SASL settings that the client may lack. It is appended to
+        the error when a broker closes the connection at the first request."""
         if self.authenticator is not None:
             return "" if self.tls else "; if this port has TLS, set security.protocol to SASL_SSL"
         if self.tls is not None:

@@ -1,4 +1,4 @@
-"""The trio host of a broker: sockets, signals and the process around `partitions.broker.broker`.
+"""Runs a broker (`partitions.broker.broker`) as a real process on trio, with sockets and signals.
 
 There is no logic of Kafka or Raft here. Peers are served by `raftlog.host.mesh`.
 

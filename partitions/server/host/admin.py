@@ -1,8 +1,9 @@
-"""Serves the HTTP admin port: the sockets and timeouts around `partitions.ops`.
+"""Serves the broker's HTTP port for metrics and health. This module handles the sockets and
+timeouts, and `partitions.ops` builds the responses.
 
 Each connection carries one request. The number of connections, the time to receive a request and to
-send a response, and the bytes read are all limited. A metrics scrape yields to the broker's other
-tasks between the pieces of its response.
+send a response, and the bytes read are all limited. A metrics response is built in chunks, and the
+broker's other tasks run between them.
 """
 
 from __future__ import annotations
@@ -29,8 +30,9 @@ REQUEST_S = 5.0
 RESPONSE_S = 20.0
 LINGER_S = 1.0
 LINGER_BYTES_MAX = 64 * 1024
-"""After the response, unread input is drained within these limits. Closing a socket with unread
-bytes would reset the connection, and the client might lose the response."""
+"""After sending an HTTP response, the server reads and discards up to this many further bytes, for
+up to LINGER_S. Closing a socket with unread bytes would reset the connection, and the client might
+lose the response."""
 _READ_BYTES = 4096
 Connection = trio.SocketStream | trio.SSLStream[trio.SocketStream]
 

@@ -23,24 +23,25 @@ from raftlog.seams import Reactor
 _READ_BYTES = 64 * 1024
 START_S = 600
 SLOWEST_BYTES_PER_SECOND = 100_000
-"""A compaction process that is slower than this, after an allowance of START_S, counts as hung and
-is killed."""
+"""This rate determines the timeout of a log compaction in a child process. One that takes longer
+than its data would at this rate, plus START_S seconds, counts as hung and is killed."""
 
 
 class CompactionProcesses:
-    """Runs compaction jobs in child processes, as a `partitions.replicas.compaction.Compactor`.
+    """Runs log compaction jobs in child processes. It implements
+    `partitions.replicas.compaction.Compactor`.
 
     A process is started for the first job and reused. More are started only for concurrent jobs.
-    They stay in the broker's Unix session, because the kernel divides the CPU between sessions
-    first, and compares priorities only within one.
+    They do not call `setsid`: the kernel first divides the CPU between Unix sessions, so their low
+    priority only takes effect within the broker's session.
     """
 
     def __init__(self, reactor: Reactor, directory: str, *, sync: bool = True) -> None:
         """`directory` is the data directory, and `sync` tells whether the processes fsync their
         files."""
         self.boundary: Boundary = plain_boundary()
-        """This handles unexpected exceptions. The host replaces it with the broker's, once that
-        exists."""
+        """Unexpected exceptions are reported to this handler. It starts as a default one, and is
+        replaced with the broker's own once the broker has been created."""
         self._reactor = reactor
         self._arguments = [directory] if sync else [directory, NO_FSYNC]
         self._idle: list[trio.Process] = []
@@ -96,9 +97,10 @@ async def _kill(process: trio.Process) -> None:
 
 
 def _limit_s(job: CompactionJob) -> float:
-    """Return the timeout of a compaction job in seconds.
+    """Return the timeout of a log compaction job in seconds.
 
-    Each round of the job reads and writes everything, and handles as many keys as fit in the map.
+    If the keys do not all fit into the job's in-memory key map, it reads and writes all its
+    segments several times. The timeout allows for that.
     """
     size = sum(source.size for source in job.sources)
     rounds = 1 + size // job.key_map_bytes

@@ -52,15 +52,15 @@ class ConnectionLimits:
     idle_us: int
     """This is the setting connections.max.idle.ms, in microseconds."""
     descriptors: Callable[[int], str | None] = lambda connections: None
-    """Given the number of open connections, this returns the file descriptor limit that forbids
-    another one, or None."""
+    """This function gets the number of open connections. It returns None if there is a file
+    descriptor for one more, and otherwise a text that names the exhausted limit."""
     per_second: int | None = None
     """This is the setting max.connection.creation.rate. None means no limit."""
     quotas: Quotas = field(default_factory=dict)
     """Of these quotas, only the connection rates of IP addresses are enforced here."""
     saved_us: int = 1_000_000
-    """Unused connection rate can be saved up for this long: quota.window.num times
-    quota.window.size.seconds."""
+    """The limits on the connection creation rate allow a burst of this many microseconds' worth of
+    connections after a quiet period. It is quota.window.num times quota.window.size.seconds."""
 
 
 class ServerConnections:

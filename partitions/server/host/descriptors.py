@@ -1,8 +1,9 @@
-"""Manages this process's file descriptors: their limit, their budget, and a reserve.
+"""Manages the broker's file descriptors: raises the limit, divides it between log files and
+clients, and keeps a few descriptors in reserve.
 
-Within the budget (`partitions.broker.descriptor_budget`) no open should fail. If one does, because
-the system has no descriptors left or the limit was lowered, it gets a descriptor from the reserve.
-The partitions then keep as few files open as they can, and new clients are refused until the
+With that division (`partitions.broker.descriptor_budget`), opening a file should never fail. If it
+does, because the system has no descriptors left or the limit was lowered, a reserved descriptor is
+used. The partitions then keep as few files open as they can, and new clients are refused until the
 reserve is full again.
 """
 
@@ -28,7 +29,8 @@ LIMIT_MAX = 1 << 20
 """The broker uses at most this many file descriptors, also on systems without a limit."""
 CHECK_S = 1.0
 SHORTAGE_S = 60.0
-"""After a failed open, the partitions keep few files open for this long."""
+"""After opening a file has failed for lack of file descriptors, the broker keeps as few log files
+open as it can for this many seconds."""
 
 
 def raise_limit() -> int:
@@ -47,8 +49,8 @@ class Descriptors:
     reserve."""
 
     def __init__(self, settings: BrokerSettings, peers: int, files: FileLimits) -> None:
-        """Set `files` to stay within the budget. Raise Misconfigured if the descriptor limit is too
-        low."""
+        """Divide the process's file descriptors between their uses, and write the resulting limits
+        on open log files into `files`. Raise Misconfigured if `ulimit -n` is too low."""
         self._settings = settings
         self._files = files
         self.reserve = Reserve(RESERVE, self._on_shortage)
@@ -61,10 +63,11 @@ class Descriptors:
         self._limit_files()
 
     async def follow(self, needs: Callable[[], tuple[int, int, bool]]) -> NoReturn:
-        """Recompute the budget every second, since `prlimit` or the broker's needs may change it.
+        """Divide the file descriptors between log files and clients again every second, because
+        `prlimit` may change the limit, and the broker's other needs may change.
 
-        `needs` returns the numbers of peers and of compactions, and whether there is an object
-        store.
+        `needs` returns the numbers of other brokers and of compactions, and whether there is an
+        object store.
         """
         while True:
             self.budget = divide(_limit(), self._settings, *needs())
@@ -78,8 +81,8 @@ class Descriptors:
         self._files.pinned = 0 if is_short else self.budget.pinned_files
 
     def refusal(self, connections: int) -> str | None:
-        """Return the descriptor limit that forbids more than this many client connections, or
-        None."""
+        """Check whether there is a file descriptor for one more client, when `connections` are
+        already open. Return None if so, and otherwise a text that names the exhausted limit."""
         limit, clients, *_ = self.budget
         if connections >= clients:
             return f"{clients} of the {limit} file descriptors of this process (ulimit -n)"

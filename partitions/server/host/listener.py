@@ -27,23 +27,25 @@ from raftlog.host.accepting import accept
 from raftlog.host.stream import RunPass
 
 HANGUP_CHECK_S = 0.25
-"""On systems that do not report closed connections, `Hangups` polls at this interval."""
+"""While a client's socket is not being read, it is polled for a disconnect at this interval, in
+seconds. That is only needed on operating systems that do not report such disconnects as events."""
 
 
 class Pump:
-    """Writes each connection's output once per event loop pass, even if several responses are
-    ready."""
+    """Coalesces socket writes: all responses that become ready for a connection during one
+    iteration of the event loop are written together."""
 
     def __init__(self, reactor: TrioReactor) -> None:
         self._reactor = reactor
         self._ready: list[AcceptedConnection] = []
         self.run_pass: RunPass = reactor.run_pass
-        """This runs a handler of received bytes and flushes the engine at once, so that writes go
-        to the disk and to peers without a task switch. That saves a sixth of the latency with one
-        request in flight."""
+        """This calls a function that handles received bytes, and then immediately flushes the Raft
+        engine, so that new entries go to the disk and to other brokers without a task switch. That
+        saves a sixth of the latency with one request in flight."""
 
     def add(self, connection: AcceptedConnection) -> None:
-        """Write `connection`'s output at the end of this pass."""
+        """Schedule the connection's ready responses to be written at the end of the current
+        iteration of the event loop."""
         if not self._ready:
             self._reactor.call_soon(self._run)
         self._ready.append(connection)
@@ -107,8 +109,8 @@ class Hangups:
 
 
 class AcceptedConnection:
-    """Connects a client's socket to its `KafkaSession`, and pauses reading when the session is
-    full."""
+    """Passes bytes between a client's socket and its `KafkaSession`, which implements the protocol.
+    Reading pauses while the session accepts no further requests."""
 
     __slots__ = (
         "_complaints",
@@ -216,8 +218,8 @@ class AcceptedConnection:
         self.stream.close()
 
     def pump(self) -> None:
-        """Write the session's pending output, and then close the socket or resume reading as it
-        requires."""
+        """Write the connection's ready responses to its socket. Then close the socket if the
+        session has ended, or resume reading if the session accepts requests again."""
         self._pumping = False
         session = self.session
         output = session.take_output()
@@ -229,8 +231,9 @@ class AcceptedConnection:
             self._resume()
 
     def pump_guarded(self) -> None:
-        """Run `pump` from outside the connection's task. An exception only closes this
-        connection."""
+        """Write the connection's ready responses, as `pump` does, for a caller outside the
+        connection's own task. An exception is not raised to that caller, but is reported and closes
+        this connection."""
         try:
             self.pump()
         except Exception as error:

@@ -18,13 +18,16 @@ MEMORY_MIN = 64 * MIB
 THREADS_ADDRESS_BYTES = 256 * MIB
 """The stacks and heaps of threads reserve about this much address space without using it."""
 BUDGET_PARTS = 16
-"""The budgets for requests and for responses each get at most the memory divided by this. Their
-bytes are copied, and a budget may be overdrawn."""
+"""Buffered requests may use at most the process's memory limit divided by this, and so may unsent
+responses. The fraction is small because their bytes get copied, and the budgets can be exceeded."""
 UNSYNCED_PARTS = 32
 UNSYNCED_BYTES_MIN = 16 * MIB
-"""Producers are paused when unsynced data reaches the memory divided by UNSYNCED_PARTS, but at
-least this size, and followers at twice that. By default, Linux itself blocks writers from 15% of
-the available memory on."""
+"""This is the lower bound for how much written but unsynced data the broker allows before it pauses
+producers. Replication to followers pauses at twice that amount.
+
+Above this bound, the allowance is the memory divided by UNSYNCED_PARTS. By default, Linux itself
+blocks writers once 15% of the available memory is dirty.
+"""
 REPLICA_BYTES = 64 * 1024
 """The broker allows this much memory for each replica. An idle one takes a third of that."""
 
@@ -37,8 +40,8 @@ class MemoryLimit(NamedTuple):
 
     @property
     def budget_bytes(self) -> int:
-        """Return the largest size of the request budget, of the response budget, and of one
-        request."""
+        """Return the most bytes that, under this memory limit, the broker may allow for all
+        buffered requests. The same cap applies to all unsent responses, and to a single request."""
         return self.size // BUDGET_PARTS
 
     @property

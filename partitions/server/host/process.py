@@ -85,8 +85,8 @@ YOUNG_OBJECTS = 20_000
 """Python's garbage collector runs after this many new objects."""
 HEAP_BLOCK_BYTES = 6 * 1024 * 1024
 HEAP_SPARE_BYTES = 12 * 1024 * 1024
-"""The allocator reuses blocks up to HEAP_BLOCK_BYTES, which fits the largest read of a Fetch. It
-keeps this much free memory, which fits a few such reads."""
+"""malloc keeps up to this much freed memory for reuse, instead of returning it to the kernel. That
+is enough for a few allocations of HEAP_BLOCK_BYTES, which fits the largest read for a Fetch."""
 
 
 def run_broker(settings: BrokerSettings) -> None:
@@ -366,10 +366,11 @@ def _say_recovered(properties: Properties) -> None:
 
 
 def _tune_interpreter() -> None:
-    """Tune Python's garbage collector, thread switching and allocator for a running broker.
+    """Tune Python's garbage collector, thread switching and malloc for a running broker.
 
-    Permanent objects are excluded from collection. A short switch interval reduces the delay after
-    an fdatasync. The memory of batches is reused, as touching fresh pages costs more than a copy.
+    Objects from start-up are excluded from garbage collection. Threads switch more often, so that
+    the result of an fdatasync is seen sooner. malloc keeps the freed buffers of record batches for
+    reuse, because faulting in fresh pages costs more than copying a batch.
     """
     gc.collect(0)
     gc.freeze()
@@ -482,7 +483,8 @@ async def _listen_when_ready(
 
 
 async def _say_why(broker: Broker, mesh: Mesh, notifier: Notifier) -> NoReturn:
-    """Log why clients are not served yet, with growing intervals."""
+    """While a starting broker waits for the metadata quorum and serves no clients, log the likely
+    reason, at growing intervals."""
     notifier.status("waiting for the metadata quorum")
     backoff = Backoff(READY_LOG_S, READY_LOG_MAX_S)
     while True:

@@ -1,9 +1,10 @@
-"""Shuts a broker down gracefully: refuse new clients, hand over leaderships, answer pending
-requests.
+"""Shuts a broker down gracefully: refuses new clients, hands over its leaderships, and answers
+pending requests.
 
-Everything before the last sync takes at most HAND_OVER_LIMIT_S + ANSWERS_LIMIT_S. The remaining
-leaderships and requests are treated as after a crash: followers elect a leader, and clients retry
-there. A second signal ends the process at once, which loses no data either.
+These steps take at most HAND_OVER_LIMIT_S + ANSWERS_LIMIT_S seconds, and a final sync to disk
+follows. Leaderships and requests that remain then are treated as after a crash: followers elect a
+leader, and clients retry there. A second SIGTERM or SIGINT ends the process at once, which loses no
+data either.
 """
 
 from __future__ import annotations

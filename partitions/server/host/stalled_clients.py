@@ -1,8 +1,9 @@
 """Closes stalled clients that hold memory for requests or responses while others wait for it.
 
-A client that stops in the middle of a granted frame, or does not read its responses, does no harm
-while there is free memory. When others wait, it must transfer `BYTES_MIN` between two checks, or it
-is closed: this limits how long one connection can delay others.
+A client holds memory if it stops in the middle of sending a request, or does not read its
+responses. That does no harm while there is free memory. When others wait, the client must transfer
+`BYTES_MIN` between two periodic checks, or it is closed. This limits how long one connection can
+delay others.
 """
 
 from __future__ import annotations
@@ -17,11 +18,15 @@ from raftlog.seams import Reactor
 
 CHECK_US = 2_000_000
 BYTES_MIN = 64 * 1024
-"""While others wait for memory, a connection must transfer this much per check, or 33 KB/s. So a
-frame of 100 MiB holds its memory for 53 minutes in the worst case."""
+"""While other clients wait for the memory that a connection holds, it is closed unless it transfers
+this many bytes between two checks, which are 2 s apart.
+
+That is 33 KB/s, so a request of 100 MiB holds its memory for 53 minutes in the worst case.
+"""
 UNSENT_BYTES_MIN = BYTES_MIN
-"""A connection with fewer unsent bytes than this is not blamed for delaying others, unless the
-response budget is completely exhausted."""
+"""While the broker's memory for responses is short, a slow client is closed only if it has at
+least this many bytes of unsent responses. Once that memory is completely used up, any amount is
+enough."""
 
 
 class ConnectionProgress(NamedTuple):
@@ -29,10 +34,11 @@ class ConnectionProgress(NamedTuple):
     stalled."""
 
     requests: int
-    """This counts the requests so far, which tells one incomplete frame from the next."""
+    """This counts the connection's requests so far. If it is equal in two samples, the client has
+    not completed a request in between."""
     granted: int
-    """This is the size of the incomplete frame for which memory is reserved, or 0 if there is
-    none."""
+    """This is the memory, in bytes, that is reserved for the request that the client is still
+    sending, or 0 if there is none."""
     received: int
     unsent: int
     sent: int
@@ -68,8 +74,9 @@ class StallDetector:
         self._responses = responses
         self._check_us = check_us
         self._before: dict[WatchedConnection, ConnectionProgress | None] = {}
-        """This has each connection's sample from the last check. It is None if the connection is
-        newer, or if nobody was waiting for memory then."""
+        """This has each connection's byte counts from the previous check for stalled clients.
+        The value is None if the connection was opened since, or if nobody was waiting for memory
+        then."""
         self._task = PeriodicTask(reactor, "stalled connections", self._check)
 
     def watch(self, connection: WatchedConnection) -> Callable[[], None]:
@@ -105,9 +112,11 @@ class StallDetector:
             self._task.after(self._check_us)
 
     def _least(self, address: str) -> int | None:
-        """Return from how many unsent bytes on a connection of this address delays other responses.
+        """Return how many bytes of unsent responses a connection from `address` must hold to be
+        closed for reading them too slowly.
 
-        Return None if the response budget is not short.
+        Return None if the broker's memory for responses is not short, so that no connection is
+        closed for that.
         """
         if not self._responses.is_short(address):
             return None
@@ -117,11 +126,12 @@ class StallDetector:
 def _stall(
     before: ConnectionProgress, now: ConnectionProgress, *, requests: bool, least: int | None
 ) -> str | None:
-    """Return the reason to close a connection that has stalled between two samples, or None.
+    """Compare two samples of a connection's byte counts, and return the reason to close it as
+    stalled, or None.
 
-    `requests` tells whether others wait for the memory of its request. `least` is None unless
-    others wait for the memory of responses. Then connections with at least that many unsent bytes
-    are checked.
+    `requests` is True if other connections wait for the memory that its request holds. If they wait
+    for memory for responses, `least` is the number of unsent bytes from which this connection is
+    blamed for that; otherwise it is None.
     """
     received, sent = now.received - before.received, now.sent - before.sent
     same_frame = before.granted and now.granted and before.requests == now.requests

@@ -21,9 +21,10 @@ if TYPE_CHECKING:
 
 
 async def once_open(copy: BrokerStore, serve: Callable[[], Awaitable[None]]) -> None:
-    """Run `serve` once the broker has its copy of the key-value store.
+    """Wait until the broker's replica of the embedded key-value store is open, and then run `serve`
+    to accept the store's clients.
 
-    Without the copy, the broker would answer stale reads as if the store were empty.
+    Before that, the broker would answer reads that permit stale data as if the store were empty.
     """
     opened = trio.Event()
     copy.on_open = opened.set

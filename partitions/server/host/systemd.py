@@ -44,8 +44,8 @@ class Notifier:
         self._send(f"STOPPING=1\nSTATUS={status}")
 
     def watch(self, reactor: Reactor, is_stuck: Callable[[], bool]) -> None:
-        """Send watchdog pings if the manager wants them. They stop when the event loop hangs, or
-        when the engine is stuck (`is_stuck`)."""
+        """Send periodic pings to systemd's watchdog, if it is enabled. No ping is sent while the
+        event loop hangs, or while `is_stuck` reports that the Raft engine makes no progress."""
         if self._watchdog_us:
             if not is_stuck():
                 self._send("WATCHDOG=1")
