@@ -3,7 +3,7 @@
 - `authorizer` has principals, resources and the interface of authorizers. Its `AllowAll` serves
   clusters that only their network protects. `acls` implements Kafka's ACLs.
 - `sasl` authenticates connections. `certificates` derives principals from client certificates.
-- `ldap_server` and `kerberos` check credentials and block, so the host runs them in threads. The
+- `ldap_server` and `kerberos` check credentials and block, so the broker runs them in threads. The
   other modules do no I/O.
 - `audit` logs refusals, failed authentications and administrative requests.
 - `quotas` throttles clients and new connections.

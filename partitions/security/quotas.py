@@ -42,42 +42,44 @@ _MUTATIONS: Final = tuple(
 class Allowance:
     """This is the token bucket for the quota of one client, or for a quota that several share.
 
-    Tokens are earned continuously, and saved up to a limit. A client may overdraw the bucket, and
-    must then wait until the debt is earned back. For example, with 1 MB/s and a full bucket of 1
-    MB, a request of 3 MB is served, and its client waits 2 s.
+    The bucket refills continuously, up to its capacity. A client may overdraw it, and must then
+    wait until it has refilled to zero. For example, with 1 MB/s and a full bucket of 1 MB, a
+    request of 3 MB is served, and its client waits 2 s.
     """
 
     __slots__ = ("_paid_us", "_saved_us", "_unit_us", "limit")
 
     def __init__(self, limit: float, saved_us: int) -> None:
-        """`limit` is in units per second. The bucket holds what is earned in `saved_us`, and starts
-        full."""
+        """Create a full token bucket that refills at `limit` units (such as bytes) per second. Its
+        capacity is the refill of `saved_us` microseconds."""
         self.limit = limit
         self._unit_us = SECOND_US / limit
         self._saved_us = saved_us
         self._paid_us = float(-saved_us)
-        """By this time, everything used so far will have been earned. A time in the future means a
-        debt."""
+        """This one timestamp stands for the token bucket's level: it is the time at which the
+        balance is zero. If it is in the past, tokens have accumulated since then. If it is in the
+        future, the bucket is overdrawn, and the client is throttled until then."""
 
     def use(self, now_us: int, units: float) -> bool:
-        """Take `units` from the bucket, and return whether it is in debt now."""
+        """Take `units` tokens from the bucket, even if it has fewer. Return whether it is overdrawn
+        now, so that the client must be throttled."""
         paid_us = max(self._paid_us, now_us - self._saved_us) + units * self._unit_us
         self._paid_us = min(paid_us, now_us + WAIT_US_MAX)
         return paid_us > now_us
 
     def owe(self, until_us: int) -> None:
-        """Adopt a debt that another broker has counted, so that the client is throttled until
-        `until_us`."""
+        """Mark the token bucket as overdrawn until `until_us`, so that the client is throttled
+        until then. This is for usage that another broker has measured."""
         self._paid_us = until_us
 
     def wait_us(self, now_us: int) -> int:
-        """Return how long the client must wait until its debt is earned back, or 0 if it has
-        none."""
+        """Return how long the client must be throttled until its overdrawn token bucket has
+        refilled to zero, or 0 if it is not overdrawn."""
         return max(0, int(self._paid_us - now_us))
 
     def available(self, now_us: int) -> float:
-        """Return how many units can be used now without a debt. The result is negative if there is
-        one."""
+        """Return how many tokens the bucket holds now. The result is negative if the client has
+        overdrawn it."""
         return min(now_us - self._paid_us, self._saved_us) / self._unit_us
 
     @property
@@ -92,10 +94,11 @@ class Allowance:
 
 
 def _in_debt(allowances: dict[K, Allowance], now_us: int) -> dict[K, Allowance]:
-    """Return the buckets that are worth keeping, which are those that are not full.
+    """Shrink a table of token buckets to save memory: return only those that are not full, since a
+    full one can be created again without any effect.
 
-    If even these are too many, keep none. A client that changes its id with every request cannot be
-    limited by client id, but must not exhaust the memory.
+    If even these are too many, return none. A client that changes its id with every request cannot
+    be limited by client id, but must not exhaust the memory.
     """
     kept = {key: each for key, each in allowances.items() if not each.is_full(now_us)}
     return kept if len(kept) < CLIENTS_MAX // 2 else {}
@@ -130,11 +133,14 @@ class ClientLimits:
             *[(key, mutations) for key in _MUTATIONS],
         ]
         self.of_api = {key: allowance for key, allowance in own if allowance is not None}
-        """This maps an API key to the bucket that its requests use in addition to `busy`."""
+        """This maps a Kafka API key to the token bucket for that API's own quota (produced bytes,
+        fetched bytes or partition mutations). The request-time quota, `busy`, applies to all APIs
+        in addition."""
 
     def handled(self, key: int, size: int, since_us: int, now_us: int) -> bool:
-        """Charge a request of `size` bytes whose handler has run since `since_us`. Return whether
-        its response may have to be throttled."""
+        """Charge a handled request to the client's quotas: the time since `since_us` to its
+        request-time quota, and for Produce also `size` bytes to its byte rate. `key` is the
+        request's API key. Return whether the response may have to be throttled."""
         in_debt = self.busy is not None and self.busy.use(now_us, now_us - since_us)
         if key == _PRODUCE:
             return (self.produced is not None and self.produced.use(now_us, size)) or in_debt
@@ -153,8 +159,9 @@ class ClientLimits:
 
 
 class QuotaWindows(NamedTuple):
-    """These windows size the token buckets: a client can save as much quota as it earns in this
-    time."""
+    """These are the lengths of Kafka's quota windows, which set the capacity of the token buckets.
+    For example, with a quota of 1 MB/s and a window of 1 s, an idle client may send a burst of 1
+    MB."""
 
     clients_us: int = SECOND_US
     """This is quota.window.num times quota.window.size.seconds, and applies to byte rates and
@@ -200,8 +207,8 @@ class ClientQuotas:
         return len(self._allowances)
 
     def update(self, quotas: Quotas, windows: QuotaWindows) -> None:
-        """Apply new quotas. A token bucket keeps its debt if its limit and the windows are
-        unchanged."""
+        """Switch to newly configured quotas. A client's token bucket keeps its level, and so any
+        throttling continues, if its limit and the quota windows are unchanged."""
         if quotas is self._quotas and windows == self._windows:
             return
         if windows != self._windows:
@@ -274,11 +281,12 @@ class ClientQuotas:
     def mutate(
         self, user: str, client_id: str, counts: Sequence[int], *, strict: bool, now_us: int
     ) -> tuple[int, int]:
-        """Charge the partitions that a client wants to create or delete; `counts` has one number
-        for each topic.
+        """Charge the partitions that a client wants to create or delete to its controller mutation
+        quota (KIP-599). `counts` has the number of partitions for each topic in the request.
 
         Return how many of the topics are allowed, and how long the client must wait. With `strict`,
-        topics are refused from the moment the client is in debt; otherwise it only has to wait.
+        the remaining topics are refused once the quota is exceeded. Otherwise all are allowed, and
+        the client only has to wait.
         """
         limits = self.of(user, client_id, now_us)
         if limits is None or limits.mutations is None:
@@ -292,7 +300,8 @@ class ClientQuotas:
         return allowed, allowance.wait_us(now_us)
 
     def throttles(self, now_us: int) -> Iterator[QuotaThrottle]:
-        """Yield an entry for each token bucket that is currently in debt."""
+        """Yield an entry for each quota that is exceeded at the moment, with its user, client id
+        and remaining throttle time."""
         for (key, user, client_id), allowance in self._allowances.items():
             wait_us = allowance.wait_us(now_us)
             if wait_us:
@@ -359,8 +368,8 @@ class ConnectionRates:
             self._total.use(now_us, 1)
 
     def wait_us(self, now_us: int) -> int:
-        """Return how long the broker must wait before it accepts any connection, because of
-        max.connection.creation.rate."""
+        """Return how long the broker must wait before it accepts the next connection from any
+        address, to stay within max.connection.creation.rate. Return 0 if it need not wait."""
         return 0 if self._total is None else self._total.wait_us(now_us)
 
     def _of(self, address: str, now_us: int) -> Allowance | None:

@@ -50,12 +50,15 @@ GROUPS_MAX = 20_000
 """One partition of `__consumer_offsets` holds about this many groups at most. Further ones are
 refused."""
 PAUSED_US = 500_000
-"""A timer that fires this late indicates that the process was paused. Waiting requests are then
-read before sessions expire."""
+"""If a timer fires this much too late, the broker process is assumed to have been paused. The
+broker then reads the requests that arrived meanwhile before it expires sessions, so that timely
+heartbeats still count."""
 SLICE_GROUPS = 50
-"""One time slice restores this many groups, or checks this many for expiry."""
+"""The coordinator loads this many groups, or checks this many for expired offsets, before it lets
+other work run on the event loop."""
 SLICE_OFFSETS = 1000
-"""A time slice of the expiry check also ends after it has examined this many offsets."""
+"""The check for expired offsets lets other work run on the event loop after it has examined about
+this many offsets."""
 LARGE_BYTES = 64 * 1024
 LIVE_BYTES_MAX = 64 * 1024 * 1024
 """Above this size of live records in one partition, commits that would add new offsets are
@@ -76,8 +79,9 @@ class MemberMemory:
 
 
 class GroupCoordinator(PartitionCoordinator):
-    """This coordinates the groups of one partition of `__consumer_offsets`, and implements
-    `kinds.Host` for them."""
+    """This is the group coordinator for one partition of `__consumer_offsets`. It manages the
+    members and committed offsets of the groups that hash to that partition, which call it through
+    the interface `kinds.Host`."""
 
     def __init__(
         self,
@@ -92,24 +96,30 @@ class GroupCoordinator(PartitionCoordinator):
         self._committed = CommittedGroups()
         super().__init__(replica, reactor, records, self._committed.apply, later)
         self.knows_topics = False
-        """This becomes true when `know_topics` has checked the loaded offsets against up-to-date
-        metadata."""
+        """This becomes true once the coordinator has compared its loaded offsets with up-to-date
+        metadata, and has begun to delete those of topics that no longer exist (`know_topics`)."""
         self.reactor, self.settings, self.name_of = reactor, settings, name_of
         self.rebalance_log = RebalanceLog(reactor)
         self.groups: dict[str, CoordinatedGroup] = {}
-        """This table has the live groups by id. Only `changed` adds or removes single entries."""
+        """This maps each group id to the group's state in memory. A group that has only
+        committed offsets needs no entry. Single entries are added and removed only by the method
+        `changed`."""
         self._unrecorded: set[str] = set()
-        """These classic groups have no committed record, and are counted separately toward
-        GROUPS_MAX. Other kinds always write a record."""
+        """These are the ids of the classic groups that exist only in memory, without a record in
+        the log. They are tracked so that they count toward the limit GROUPS_MAX too. Other kinds of
+        groups always write a record."""
         self._restored: list[CoordinatedGroup] = []
-        """Loaded groups wait here, and enter the table together when loading is complete."""
+        """The groups that were rebuilt from the log so far collect here. They are all added to
+        `groups` when loading is complete."""
         self._is_being_filled = is_being_filled
         self._memory = memory
         self._held: dict[CoordinatedGroup, int] = {}
-        """This has the bytes that each group contributes to the broker's `MemberMemory`."""
+        """This maps each group to the estimated memory of its members, in bytes, as currently
+        counted in the broker's total (`MemberMemory`)."""
         self._emptied: dict[str, None] = {}
-        """Groups whose last offset was deleted by a client, or with its topic. They exist until the
-        next `expire`, so that clients can still delete them."""
+        """These are the ids of groups that have lost their last committed offset, because a client
+        deleted the offset or its topic. The groups still count as existing until the next periodic
+        `expire`, so that a DeleteGroups request for them succeeds."""
         self._timers = Deadlines[CoordinatedGroup](
             reactor, lambda group, us: group.tick(us), PAUSED_US
         )
@@ -196,10 +206,11 @@ class GroupCoordinator(PartitionCoordinator):
         self._submit(changes, done)
 
     def may_write(self, size: int) -> bool:
-        """Return whether a group may write a record of `size` bytes.
+        """Return whether a group may write a record of `size` bytes to `__consumer_offsets`.
 
-        Large records may fill only half of LIVE_BYTES_MAX, so that one client's groups do not keep
-        out those of others.
+        The record must fit the topic's max.message.bytes. A record above LARGE_BYTES is also
+        refused if it would fill this partition beyond half of its limit LIVE_BYTES_MAX, so that one
+        client's huge groups leave space for those of others.
         """
         is_large = size > LARGE_BYTES
         if is_large and self._live_bytes() + size > LIVE_BYTES_MAX // 2:
@@ -262,8 +273,9 @@ class GroupCoordinator(PartitionCoordinator):
         group.write(done)
 
     def _new(self, kind: type[Assigned[R, A]], group_id: str, topics: Topics) -> Assigned[R, A]:
-        """Create a group that enters the table with its first write. Raise KafkaError if the id is
-        taken or there are too many groups."""
+        """Return a new group object of this kind, which the coordinator registers only when the
+        group first writes its records. Raise KafkaError if the id belongs to a group that cannot be
+        replaced, or if there are too many groups."""
         group, former = kind(self, group_id), self.find(group_id)
         if former is not None:
             group.succeed(former, topics)
@@ -395,9 +407,14 @@ class GroupCoordinator(PartitionCoordinator):
         self._forget(offset_deletion.not_as_in(id_of))
 
     def forget_topics(self, deleted: Mapping[str, bytes]) -> None:
-        """Delete the offsets of deleted topics, given as ids by name. Offsets without a topic id
-        are deleted only after `know_topics`: before, the deletion may be that of an older topic
-        with the same name, and the offsets those of a new one."""
+        """Delete the committed offsets of topics that were just deleted. `deleted` maps their names
+        to their ids.
+
+        An offset that was stored without a topic id can only be matched by name. It is deleted only
+        if this broker's metadata has caught up since the coordinator was loaded (`know_topics`).
+        Until then, `deleted` may report an old deletion, while the offset belongs to a newer topic
+        with the same name.
+        """
         self._forget(offset_deletion.among(deleted, by_name=self.knows_topics))
 
     def _forget(self, gone: offset_deletion.Gone) -> None:

@@ -1,8 +1,10 @@
-"""Puts all kinds of groups behind one interface for their coordinator.
+"""Wraps all kinds of groups (classic, consumer, share and streams) in one interface for the group
+coordinator.
 
-A `CoordinatedGroup` drives one state machine: it passes in the time, writes the machine's records,
-and delivers its responses. An empty group can be replaced when a member of another kind joins, and
-classic and consumer groups can be converted into each other with their members.
+Each group is a pure state machine. Its wrapper, a `CoordinatedGroup`, passes in the time, writes
+the group's records to `__consumer_offsets`, and delivers its responses. An empty group can be
+replaced when a member of another kind joins, and classic and consumer groups can be converted into
+each other with their members.
 """
 
 from __future__ import annotations
@@ -61,13 +63,15 @@ from raftlog.only_reads import only_reads
 from raftlog.seams import Reactor
 
 RETRY_US = 1_000_000
-"""Records that were refused are written again after this time."""
+"""If a group's records could not be appended to `__consumer_offsets`, the write is retried after
+this time."""
 
 G = TypeVar("G", bound="CoordinatedGroup")
 
 
 class Host(Protocol):
-    """This is what a group needs from its coordinator."""
+    """This is the interface through which a group calls its group coordinator, for example to write
+    records or to schedule timers."""
 
     reactor: Reactor
     settings: Callable[[], CoordinatorSettings]
@@ -78,8 +82,9 @@ class Host(Protocol):
         """Return the group with this id if it is of the given kind, or else None."""
 
     def changed(self, group: CoordinatedGroup, retry_us: int | None = None) -> None:
-        """Put the group into the coordinator's table, or remove it if it is `gone`. Schedule its
-        `tick` for its deadline and for `retry_us`."""
+        """Tell the coordinator that `group` has changed. The coordinator registers it among its
+        live groups, or removes it if nothing is left of it (`group.gone`). It also schedules calls
+        of `group.tick` for the group's next timeout, and for the time `retry_us` if given."""
 
     def submit(self, changes: list[StateChange], done: Done = ...) -> None:
         """Append records to `__consumer_offsets`, and call `done` later with the outcome."""
@@ -117,12 +122,14 @@ class Machine(Protocol):
         """Act on the timeouts that have expired, such as members' sessions."""
 
     def take_rebalance(self) -> Rebalance | None:
-        """Return the rebalance that has begun since the last call, or None."""
+        """Return the cause of the rebalance that has begun since the last call, so that it can be
+        logged once. Return None if none has begun."""
 
 
 class CoordinatedGroup(ABC):
-    """This connects the state machine of a group of any kind to its coordinator. By default it
-    refuses the requests of the classic protocol."""
+    """This base class wraps the state machine of one group (classic, consumer, share or streams)
+    for the group coordinator. Its default methods refuse the classic protocol's requests, such as
+    JoinGroup; kinds of groups that serve them override these."""
 
     name: ClassVar[str]
     """Clients see this name as the group's type, for example in ListGroups."""
@@ -158,8 +165,9 @@ class CoordinatedGroup(ABC):
         return False
 
     def settle(self) -> None:
-        """Carry out the effects of the last calls to the state machine, and report the change to
-        the coordinator."""
+        """Finish a call to the group's state machine: log any rebalance that has begun, and let the
+        coordinator update its timers and its table of groups. Subclasses also send responses and
+        write records here."""
         self._log_rebalance()
         self._host.changed(self)
 
@@ -170,16 +178,16 @@ class CoordinatedGroup(ABC):
             self._host.rebalance_log.write(machine.group_id, self.name, machine.size, begun)
 
     def tick(self, passed_us: int) -> None:
-        """Let the state machine act on its timeouts, if its deadline is no later than
-        `passed_us`."""
+        """Expire the group's timeouts, such as members' sessions, if the earliest one was due at or
+        before the time `passed_us`."""
         deadline = self.machine.deadline
         if deadline is not None and deadline <= passed_us:
             self.machine.tick(self._now_us())
         self.settle()
 
     def drop(self, error: ErrorCode) -> None:  # noqa: B027
-        """Fail the requests that wait for other members with `error`, because the group is being
-        discarded."""
+        """Answer the group's pending JoinGroup and SyncGroup requests with `error`, because the
+        coordinator is discarding the group."""
 
     @abstractmethod
     def delete(self) -> ErrorCode:
@@ -231,8 +239,8 @@ class CoordinatedGroup(ABC):
 
 
 class Classic(CoordinatedGroup):
-    """This drives a classic group. Its members are written to the log only once they have
-    assignments."""
+    """This connects the state machine of a classic group to the group coordinator. Members are
+    written to `__consumer_offsets` only once they have assignments."""
 
     name = "classic"
     machine: ClassicGroup
@@ -261,7 +269,8 @@ class Classic(CoordinatedGroup):
         return self.machine.gone or (self.machine.idle and self.machine.snapshot() is None)
 
     def settle(self) -> None:
-        """Deliver the state machine's responses first, and then write its records."""
+        """Send the JoinGroup and SyncGroup responses that the group's state machine has queued, and
+        then write the records that it has queued."""
         persists = []
         for effect in self.machine.effects():
             if isinstance(effect, Persist):
@@ -340,10 +349,11 @@ class Classic(CoordinatedGroup):
 
 
 class Assigned(CoordinatedGroup, Generic[R, A]):
-    """This drives a group whose partitions the broker assigns.
+    """This connects a consumer, share or streams group, whose partitions the broker assigns, to the
+    group coordinator.
 
-    A deleted group leaves the coordinator's table at once, but this object retries its tombstones
-    until they are committed.
+    When the group is deleted, the coordinator forgets it at once, but this object keeps retrying
+    the write of its tombstones until they are committed.
     """
 
     machine: AssignedGroup[Any, R, A]
@@ -355,15 +365,17 @@ class Assigned(CoordinatedGroup, Generic[R, A]):
         self._writes = 0
         """This counts the group's writes whose outcome is not known yet."""
         self._former: Classic | None = None
-        """The group's first write replaces this classic group with the same id."""
+        """This is the classic group with the same id that this group is replacing, or None. This
+        group's first write also deletes the classic group's record."""
 
     @abstractmethod
     def new_machine(self, group_id: str, settings: CoordinatorSettings) -> AssignedGroup[Any, R, A]:
         """Create the state machine of an empty group of this kind."""
 
     def succeed(self, former: CoordinatedGroup, topics: Topics) -> None:
-        """Prepare to replace the group `former`, which has the same id. Raise KafkaError if that is
-        not allowed."""
+        """Prepare this new group to replace `former`, an existing group of another kind with the
+        same id. Raise KafkaError if that is not allowed: only a classic group can be replaced this
+        way."""
         if not isinstance(former, Classic):
             raise self.missing(former.machine.group_id)
         if not former.machine.idle:
@@ -422,8 +434,8 @@ class Assigned(CoordinatedGroup, Generic[R, A]):
             raise KafkaError(ErrorCode.GROUP_MAX_SIZE_REACHED, text)
 
     def write(self, done: Done = lambda error: None) -> None:
-        """Append the group's changed records, and call `done` with the outcome. Refused records are
-        retried later."""
+        """Append the group's changed records to `__consumer_offsets`, and call `done` with the
+        outcome. If the append fails, the records are written again later."""
         changes, former, self._former = self.machine.changes(), self._former, None
 
         def written(error: ErrorCode) -> None:
@@ -440,10 +452,12 @@ class Assigned(CoordinatedGroup, Generic[R, A]):
             former.drop(ErrorCode.REBALANCE_IN_PROGRESS)
 
     def _write_again(self, changes: list[StateChange]) -> Self:
-        """Mark refused records for another write, and return the group object that must write them.
+        """Mark the records of a failed write to be written again, and return the group object that
+        must write them.
 
-        If a new group with this id has been created meanwhile, it takes over the keys, because the
-        old group's tombstones would delete it.
+        That is normally this group. But if it was deleted and a new group with the same id has been
+        created meanwhile, the new group writes its own values for these keys. Otherwise the old
+        group's tombstones would delete the new group.
         """
         group = self._host.get(self.machine.group_id, type(self)) or self
         group.machine.write_again(changes)
@@ -490,7 +504,8 @@ class Assigned(CoordinatedGroup, Generic[R, A]):
 
 
 class ConsumerGroupKind(Assigned[MemberHeartbeat, HeartbeatAnswer]):
-    """This drives a KIP-848 consumer group, which also serves members of the classic protocol."""
+    """This connects a KIP-848 consumer group to the group coordinator. During a migration it also
+    serves members that use the classic protocol."""
 
     name = CONSUMER
     machine: ConsumerGroup
@@ -598,12 +613,13 @@ _KIND_OF: dict[KeyKind, type[Assigned[Any, Any]]] = {
 
 
 def restore(host: Host, group_id: str, committed: CommittedGroup) -> list[CoordinatedGroup]:
-    """Rebuild the group objects for one group id from its committed records.
+    """Rebuild the group with this id from its committed records, when a coordinator loads its log.
 
-    Records of several kinds mean that a conversion was only partly written. The most recently
-    written broker-assigned group with members survives, and the others are erased. The classic
-    record counts only if none survives. Erased groups are returned too, because they must still
-    write their tombstones.
+    The result is a list, because the log may have records of several kinds of group under one id if
+    a conversion was only partly written. Then the most recently written consumer, share or streams
+    group with members survives. The classic group survives only if none of those does. The other
+    consumer, share and streams groups are marked as deleted, and returned too, because they must
+    still write their tombstones.
     """
     by_kind: dict[type[Assigned[Any, Any]], dict[ConsumerKey, bytes]] = {
         _KIND_OF[key.kind]: {} for key in reversed(committed.consumer)

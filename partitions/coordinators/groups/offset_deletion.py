@@ -20,9 +20,11 @@ Gone = Callable[[str, bytes], bool]
 """This predicate takes a topic's name and id (empty if unknown), and returns whether the topic was
 deleted."""
 APPEND_BYTES = 1024 * 1024
-"""One append has about this many bytes of tombstones at most."""
+"""When many offsets are deleted, their tombstones are split into appends of about this many
+bytes."""
 CHECKED_MAX = 10_000
-"""A deletion examines at most this many keys in one time slice."""
+"""A deletion of offsets examines at most this many keys before it lets other work run on the event
+loop."""
 PAUSE_US = 10_000
 
 
@@ -35,8 +37,8 @@ class OffsetDeletion:
         self._committed = committed
         self._appender = appender
         self._left: deque[tuple[OffsetKey, object]] = deque()
-        """These keys remain to be deleted, each with the value that it had when the deletion
-        began."""
+        """These committed offsets remain to be deleted. Each key is paired with its value when the
+        deletion began, so that an offset that a client has committed again since then is kept."""
         self._done: Done
 
     def start(
@@ -68,10 +70,11 @@ class OffsetDeletion:
             self._reactor.call_at(self._reactor.now_us() + PAUSE_US, self._step)
 
     def _some(self, size: int) -> list[StateChange]:
-        """Return the next tombstones, about `size` bytes of them.
+        """Take the next offsets from the queue of those to delete, and return their tombstones,
+        about `size` bytes in all.
 
-        A key with an uncommitted write is postponed, because only the outcome of that write shows
-        whether the key still has the value to delete.
+        An offset with a commit still in flight goes back into the queue. If that commit succeeds,
+        the new offset must be kept, so its outcome has to be known first.
         """
         changes = []
         for _ in range(min(len(self._left), CHECKED_MAX)):
@@ -89,10 +92,11 @@ class OffsetDeletion:
 
 
 def unless_it_stays(committed: CommittedGroups, key: Key, done: Done) -> Done:
-    """Wrap `done` so that it gets COORDINATOR_NOT_AVAILABLE if the record `key` is still unchanged.
+    """Wrap the callback `done` of a group's deletion, so that it reports COORDINATOR_NOT_AVAILABLE
+    instead of success if the group's own record (`key`) is still there, unchanged.
 
-    A group's record is deleted before its offsets, in a separate append that may be refused on its
-    own.
+    That can happen because the group's record and its offsets are deleted by separate appends, and
+    the first may be refused while the later ones succeed.
     """
     before = committed.value(key)
 
@@ -118,8 +122,12 @@ def offsets_in(changes: Iterable[StateChange], gone: Gone) -> list[OffsetKey]:
 
 
 def not_as_in(id_of: Callable[[str], bytes | None]) -> Gone:
-    """Return a predicate that counts a topic as deleted if `id_of` does not know its name, or has
-    another id for it."""
+    """Return a predicate that says whether the topic of a committed offset, given by name and id,
+    was deleted.
+
+    `id_of` returns the current id for a topic name, or None. The topic counts as deleted if the
+    name is unknown now, or belongs to a topic with another id.
+    """
 
     def gone(name: str, topic_id: bytes) -> bool:
         now = id_of(name)

@@ -26,7 +26,8 @@ OFFSET_KEYS, GROUP_KEY = (0, 1), 2
 group."""
 _OFFSET_KEY_WRITTEN, _OFFSET_WRITTEN, _GROUP_WRITTEN = 1, 4, 3
 _WITH_EXPIRY = 1
-"""Only this version of an offset's value has an expiry time. It has no leader epoch."""
+"""This version of Kafka's OffsetCommitValue is the only one with an expiry time. It has no field
+for the leader epoch."""
 _WITH_EXPIRY_BYTES = 28
 """An offset's value with an expiry time has this size, not counting the client's metadata."""
 _NO_TIME = -1
@@ -34,7 +35,8 @@ _OFFSET_KIND, _GROUP_KIND = _OFFSET_KEY_WRITTEN.to_bytes(2), GROUP_KEY.to_bytes(
 _KEYS_WRITTEN = {_OFFSET_KIND: 2, _GROUP_KIND: 1} | {
     kind.to_bytes(2): 2 if kind in KINDS_WITH_NAME else 1 for kind in KeyKind
 }
-"""For each key type that this release writes, this has the number of strings in the key."""
+"""This maps each record type that this release writes (a key's first two bytes) to the number of
+length-prefixed strings in such a key. `is_as_written` checks the form of keys with it."""
 RECORD_OVERHEAD_BYTES = 92
 """A record takes at most this many bytes in a batch, not counting its strings and a group's
 members."""
@@ -77,12 +79,18 @@ class CommittedOffset(NamedTuple):
     """Old clients can choose the wall-clock time at which the offset expires. With -1, the broker's
     retention applies."""
     topic_id: bytes = b""
-    """The topic id is empty if it is unknown; then only the name identifies the topic. The stored
-    layout with `expire_ms` has no field for it."""
+    """This is the id of the offset's topic, or empty if it is unknown; then only the name
+    identifies the topic. It is not stored if `expire_ms` is set, because that version of the record
+    has no field for it."""
     history_epoch: int = 0
-    """This is the partition's leader epoch at the commit, if the client sent none and the partition
-    was ever rewound (see `rewinds`); otherwise it is 0. It is stored in a tagged field of our own,
-    or after the layout with `expire_ms`. Kafka's tools and earlier releases ignore both."""
+    """This shows whether the offset was committed before or after a forced recovery or a restore
+    truncated the partition's log (see the module `rewinds`).
+
+    It is the partition's leader epoch at the time of the commit. It is 0 if the client sent a
+    leader epoch itself, or if the log had never been truncated in that way. It is stored in a
+    tagged field that Kafka does not have, or in trailing bytes if `expire_ms` is set. Kafka's tools
+    and earlier releases ignore both.
+    """
 
 
 class GroupValue(NamedTuple):
@@ -131,8 +139,9 @@ def encode_key(key: Key) -> bytes:
 
 
 def encode_value(value: CommittedOffset | bytes | None) -> bytes | None:
-    """Serialize a committed offset. The values of groups are bytes already, and None stays a
-    tombstone."""
+    """Serialize the value of a record in `__consumer_offsets`. Only a committed offset needs
+    encoding: a group's metadata is passed in as bytes, and None (a tombstone) is returned as
+    None."""
     if not isinstance(value, CommittedOffset):
         return value
     offset, leader_epoch, metadata, commit_ms, expire_ms, topic_id, history_epoch = value

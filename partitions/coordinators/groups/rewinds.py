@@ -1,15 +1,19 @@
-"""Corrects the positions of consumer and share groups in partitions that were rewound.
+"""Corrects the offsets of consumer and share groups in partitions that were rewound.
 
-A forced recovery or a restore rewinds a partition: its log loses its end, and a new *history*
-reuses those offsets (`partitions.storage.histories`). For example, a group has committed offset
-120, and the log is rewound to 100. The group must continue at 100, or it would skip 20 new records.
+A partition is *rewound* when a forced recovery or a restore from backup truncates its log, so that
+new records reuse the lost offsets (`partitions.storage.histories`). For example, a group has
+committed offset 120, and the log is truncated to 100. The group must continue at 100, or it would
+skip 20 new records.
+
+A group's offset is stored with a leader epoch of its partition, and is corrected whenever it is
+read. So it does not matter whether the partition or the coordinator is back online first, and
+neither waits for the other.
+
+Every rewind makes the leader epoch jump, so a broker sees from the current leader epochs which
+partitions were rewound. It asks only their leaders, once for each rewind, at which epochs and
+offsets that happened:
 
     partition_histories  [[topic id, partition], ...]  ->  [[[epoch, offset], ...], ...]
-
-A stored position has a leader epoch of its partition, and is corrected whenever it is read. So it
-does not matter whether the partition or the coordinator returns first, and neither waits for the
-other. The table of leaders shows which partitions are in a later history now. Only their leaders
-are asked where that history begins, once for each rewind.
 """
 
 from __future__ import annotations
@@ -33,9 +37,13 @@ from raftlog.types import ReplicaId
 OPERATION: Final = "partition_histories"
 ASK_US: Final = 1_000_000
 PATIENCE_US: Final = 30_000_000
-"""While a rewound partition's leader cannot be reached, clients that fetch offsets are told to
-retry for this long. Then they get the uncorrected position, so that one offline partition does not
-block a group forever."""
+"""This is how long a group's offset fetches wait for the leader of a partition whose log a forced
+recovery or a restore has truncated. Only that leader knows how the committed offsets must be
+corrected.
+
+While it cannot be reached, clients are told to retry. After this time they get the uncorrected
+offset, so that one offline partition does not block a group forever.
+"""
 CALL_PARTITIONS: Final = 100
 HISTORIES: Final = Items(Struct(LogHistory, (("epoch", Int(0)), ("offset", Int(0)))), 1024)
 _PLACES: Final = Items(tuple_of(topic_id=Id(16), partition=Int(0)), CALL_PARTITIONS)
@@ -43,10 +51,11 @@ _ANSWER: Final = Items(HISTORIES, CALL_PARTITIONS)
 
 
 class Rewinds:
-    """This caches, for one broker, where partitions were rewound, and corrects groups' offsets
-    accordingly.
+    """This lowers groups' committed offsets that point past the offset to which a forced recovery
+    or a restore from backup has truncated (rewound) a partition's log. It gets those truncation
+    points from the partitions' leaders, and caches them for one broker.
 
-    In its methods, `group` is the Raft group of a partition, and not a consumer group.
+    In its methods, `group` is the id of a partition's Raft group, and not a consumer group.
     """
 
     def __init__(
@@ -59,8 +68,8 @@ class Rewinds:
         term_of: Callable[[int], int],
         replica: Callable[[bytes, int], Replica | None],
     ) -> None:
-        """`term_of(group)` returns a partition's last known leader epoch, or 0 if no leader was
-        heard of."""
+        """`term_of` takes the id of a partition's Raft group, and returns the partition's last
+        known leader epoch, or 0 if this broker has heard of no leader."""
         self._reactor = reactor
         self._rpc = rpc
         self._image = image
@@ -68,11 +77,12 @@ class Rewinds:
         self._term_of = term_of
         self._replica = replica
         self._told: dict[int, tuple[int, tuple[LogHistory, ...]]] = {}
-        """For each partition, this has the leader epoch known at the last query, and the histories
-        that its leader returned."""
+        """This caches where each partition's log was truncated by forced recoveries or restores, as
+        reported by its leader. It maps the partition's Raft group id to (the leader epoch at the
+        time of the query, the reported epochs and offsets)."""
         self._missed_us: dict[int, int] = {}
-        """For each partition whose leader has not returned its histories, this has the time of the
-        first failed query."""
+        """This maps a partition's Raft group id to the time since which this broker has tried in
+        vain to learn from its leader where a forced recovery or a restore has truncated its log."""
         rpc.serve(OPERATION, _PLACES, self._serve)
 
     def group_of(self, topic: str | bytes, partition: int) -> int:
@@ -83,28 +93,36 @@ class Rewinds:
         return found.partitions[partition].group if found is not None and exists else 0
 
     def present_epoch(self, group: int) -> int:
-        """Return the leader epoch to store with a new position in this partition, or 0 if the
-        partition was never rewound."""
+        """Return the leader epoch to store with a group's new offset in the partition whose Raft
+        group id is `group`. It shows later that the offset is newer than the last truncation of the
+        log by a forced recovery or a restore. Return 0 if there has been no such truncation."""
         term = self._term_of(group)
         return term if is_later_history(term, than=0) else 0
 
     def epoch_of(self, committed: CommittedOffset) -> int | None:
-        """Return a leader epoch that identifies the history (the log between two rewinds) in which
-        the offset was committed.
+        """Return the partition's leader epoch that is stored with a committed offset, or 0 if there
+        is none. It shows whether the commit was before or after a forced recovery or a restore
+        truncated the log.
 
-        Return None if an earlier release, which stores no such epoch, may have written the offset
-        after a rewind.
+        Return None if that cannot be told, because the offset has no epoch and may have been
+        written by an earlier release, which stores none even after such a truncation.
         """
         epoch = max(committed.leader_epoch, committed.history_epoch, 0)
         return epoch if epoch or self._image().feature_level >= OFFSET_HISTORIES else None
 
     def is_outdated(self, group: int, epoch: int | None) -> bool:
-        """Return whether the partition is known to have been rewound since this leader epoch."""
+        """Return whether a forced recovery or a restore is known to have truncated a partition's
+        log since leader epoch `epoch`. `group` is the partition's Raft group id."""
         return epoch is not None and is_later_history(self._term_of(group), than=epoch)
 
     def corrected(self, group: int, epoch: int | None, offset: int) -> int:
-        """Return the offset at which a consumer continues: `offset`, or the point to which the
-        partition was rewound if that is earlier. Call `learn` first."""
+        """Return the offset at which a consumer must continue, given the `offset` that it committed
+        in leader epoch `epoch`.
+
+        That is `offset` itself, unless a forced recovery or a restore has since truncated the
+        partition's log to a lower offset, which is then returned. `group` is the partition's Raft
+        group id. Call `learn` first, to fetch the truncation points.
+        """
         told = self._told.get(group)
         if told is None or epoch is None:
             return offset
@@ -116,12 +134,16 @@ class Rewinds:
         done: Callable[[bool], None],
         own_epoch: int = 0,
     ) -> None:
-        """Fetch what `corrected` needs for these (Raft group, leader epoch) pairs from the
-        partitions' leaders.
+        """Ask partitions' leaders where a forced recovery or a restore has truncated their logs,
+        and cache the responses for `corrected`.
 
-        `done` is called at once or within ASK_US, with False if the client should retry.
-        `own_epoch` is the coordinator's leader epoch. After a restore it has jumped like all
-        others, which casts doubt on the positions in partitions that have had no leader yet.
+        `positions` has a (partition's Raft group id, leader epoch) pair for each committed offset.
+        A leader is asked only if its log may have been truncated since that epoch. `done` is called
+        at once or within ASK_US, with False if the client should retry.
+
+        `own_epoch` is the leader epoch of the coordinator's own partition. It stands in for the
+        epoch of a partition with no known leader yet, because a restore makes the leader epochs of
+        all partitions jump.
         """
         self._forget_deleted()
         wanted = {
@@ -161,8 +183,9 @@ class Rewinds:
             )
 
     def _by_leader(self, groups: Iterable[int]) -> list[tuple[int, Sequence[int]]]:
-        """Split the partitions into calls to their leaders, and return each call's node and
-        partitions."""
+        """Group partitions, given by their Raft group ids, by the broker that leads them. Return a
+        (broker id, partitions) pair for each RPC to send, with at most CALL_PARTITIONS partitions.
+        Partitions without a known leader are left out."""
         by_node: dict[int, list[int]] = {}
         for group in groups:
             if (leader := self._leaders.leader(group)) is not None:
@@ -170,8 +193,9 @@ class Rewinds:
         return [(n, some) for n, its in by_node.items() for some in slices(its, CALL_PARTITIONS)]
 
     def knows(self, group: int) -> bool:
-        """Return whether the partition's leader has reported its rewinds, and no further rewind is
-        known since."""
+        """Return whether this broker has an up-to-date list of the points at which forced
+        recoveries or restores have truncated a partition's log. `group` is the partition's Raft
+        group id."""
         told = self._told.get(group)
         return told is not None and not is_later_history(self._term_of(group), than=told[0])
 

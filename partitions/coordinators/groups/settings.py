@@ -20,8 +20,8 @@ def _no_own_times(group_id: str) -> GroupTimeouts | None:
 
 
 class Sharing(NamedTuple):
-    """One streams group can override the broker's standby replicas and initial rebalance delay with
-    these values."""
+    """These are one streams group's own values for the number of standby replicas and the initial
+    rebalance delay, which override the broker's settings."""
 
     standby_replicas: int
     initial_rebalance_delay_ms: int

@@ -1,9 +1,10 @@
-"""The runtime of every coordinator, which keeps a state in memory and in an internal topic.
+"""The code that all coordinators share, which keeps their state both in memory and in an internal
+topic.
 
 Each partition of the topic has one coordinator, on the partition's leader.
 
 - `coordinator` is the base class. It confirms the leadership with a majority before results are
-  returned, and divides long work with `raftlog.time_slices`.
+  returned, and divides long jobs into short steps with `raftlog.time_slices`.
 - `loading` reads the log when a leadership is confirmed.
 - `appending` writes changes, and applies them when they are committed.
 - `open_changes` holds back the changes of open transactions.

@@ -1,9 +1,10 @@
-"""Appends a coordinator's changes to its log, and applies and answers them when they are committed.
+"""Appends a coordinator's changes to its log. When they are committed, it applies them to the state
+in memory and answers their requests.
 
-The changes of one pass of the event loop are appended together, in the order of the requests.
-Batches are settled in log order, so a request is answered only when everything before it is
-applied. A transaction's changes are written in batches of its producer, and take effect with its
-commit marker.
+The changes of one iteration of the event loop are appended together, in the order of the requests.
+Batches are applied in log order, so a request is answered only when everything before it is
+applied. A transaction's changes are written in batches with its producer id, and take effect with
+its commit marker.
 """
 
 from __future__ import annotations
@@ -44,8 +45,8 @@ class _Submission:
         self.size = size
         self.done = done
         self.batches = 0
-        """This counts the request's batches whose outcome is still open. The request is answered
-        when it reaches 0."""
+        """This counts the batches with this request's changes that are neither committed nor
+        refused yet. The request is answered when the count reaches 0."""
         self.error = ErrorCode.NONE
 
 
@@ -82,8 +83,9 @@ class Appender:
         state: OpenChanges,
         lost: Callable[[], None],
     ) -> None:
-        """`state` gets every committed change. `lost` is called when the outcome of a batch is
-        unknown, because the state in memory may then differ from the log."""
+        """`state` is the coordinator's in-memory state, to which every committed change is applied.
+        `lost` is called if it is unknown whether an appended batch will be committed; the
+        coordinator must then close, because its state may differ from the log."""
         self._replica = replica
         self._reactor = reactor
         self._schema = schema
@@ -100,10 +102,11 @@ class Appender:
     def submit(
         self, changes: list[StateChange], done: Done, producer: Producer = NO_PRODUCER
     ) -> None:
-        """Append `changes`, as part of the transaction of `producer` if there is one.
+        """Append `changes` to the log, as part of the transaction of `producer` if there is one.
 
-        `done` is called once, after this call has returned: with an error, or when these and all
-        earlier changes are settled. It waits for earlier changes even if `changes` is empty.
+        `done` is called once, after this call has returned. It gets an error, or NONE when these
+        changes are committed and all earlier ones are committed or refused. It waits for the
+        earlier ones even if `changes` is empty.
         """
         size = sum(map(self._schema.size_of, changes))
         if self._closed or self.waiting_bytes + size > WAITING_BYTES_MAX:
@@ -138,7 +141,8 @@ class Appender:
         return key in self._pending.get(key[0], ())
 
     def unsettled(self) -> Iterator[StateChange]:
-        """Yield the latest uncommitted change of each key."""
+        """Yield the changes that were submitted but are not committed yet, only the latest one for
+        each key."""
         batches = [change for batch in self._open for change in batch.changes]
         waiting = [change for submission in self._waiting for change in submission.changes]
         for key, value in dict(batches + waiting).items():
@@ -235,7 +239,8 @@ class Appender:
         )
 
     def _settle(self) -> None:
-        """Apply and answer the batches with a known outcome, in log order."""
+        """Process the oldest appended batches that are now committed or refused, in log order:
+        apply the committed changes to the state in memory, and answer the waiting requests."""
         batches = self._open
         while batches and batches[0].outcome is not None and not self._closed:
             batch = batches[0]
@@ -279,5 +284,5 @@ class Appender:
 
 
 _COMMITTED = (ErrorCode.NONE, ErrorCode.NOT_ENOUGH_REPLICAS_AFTER_APPEND)
-"""With both outcomes the batch is committed. The second only adds that fewer replicas than
-min.insync.replicas have it."""
+"""An append that ends with either of these codes is committed. NOT_ENOUGH_REPLICAS_AFTER_APPEND
+only adds that fewer replicas than min.insync.replicas have the batch."""

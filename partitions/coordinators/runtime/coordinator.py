@@ -31,8 +31,8 @@ class CoordinatorState(Enum):
 
 
 class LeaderConfirmation:
-    """This confirms with a majority that the broker still leads a partition. All callers in one
-    pass of the event loop share one round trip."""
+    """This confirms with a majority of replicas that the broker still leads a partition. All
+    callers in one iteration of the event loop share one round trip."""
 
     def __init__(self, replica: Replica, reactor: Reactor, active: Callable[[], bool]) -> None:
         """`active` returns whether the coordinator is still active."""
@@ -77,8 +77,9 @@ class PartitionCoordinator:
         apply: Callable[[StateChange], None],
         later: Callable[[Callable[[], None]], None],
     ) -> None:
-        """`apply` gets every loaded and every newly committed change. `later` schedules the next
-        slice of long work (`raftlog.time_slices`)."""
+        """`apply` is called with every record that is loaded from the log or newly committed.
+        `later` schedules the next step of a long job, such as loading, so that other work can run
+        on the event loop in between (`raftlog.time_slices`)."""
         self.partition = replica.partition
         self.epoch = replica.leader_epoch
         self.state = CoordinatorState.LOADING
@@ -112,8 +113,8 @@ class PartitionCoordinator:
         """Let a subclass inspect the raw batches of the log, in order, while they are loaded."""
 
     def _restore(self) -> Iterator[None]:
-        """Let a subclass build its state from the loaded records before it becomes active. It
-        yields after each slice of work."""
+        """Let a subclass build its state from the loaded records before it becomes active. This is
+        a generator, which should yield often so that other work can run on the event loop."""
         return iter(())
 
     def _activate(self) -> None:

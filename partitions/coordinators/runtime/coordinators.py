@@ -153,9 +153,11 @@ class Coordinators(Generic[C]):
 
     @only_reads
     def all(self, *, complete: bool = False) -> list[C]:
-        """Return all active coordinators on this broker. Raise KafkaError if any coordinator is
-        still loading. One that has failed to load is left out, unless the list must be `complete`:
-        then that raises KafkaError too."""
+        """Return all active coordinators on this broker.
+
+        Raise KafkaError if any coordinator is still loading. A coordinator that has failed to load
+        is left out, or also causes KafkaError if `complete` is true.
+        """
         coordinators = [c for _, c in sorted(self._coordinators.items())]
         for coordinator in coordinators:
             is_missing = complete and coordinator.state is CoordinatorState.FAILED

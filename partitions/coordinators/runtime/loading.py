@@ -1,9 +1,10 @@
-"""Loads a partition of an internal topic into a new coordinator's memory, in time slices.
+"""Loads a partition of an internal topic into a new coordinator's memory, in short steps so that
+the event loop is not blocked.
 
 A new leader reads from the log's start to the end that the log had when the leadership was
-confirmed; only its own coordinator writes after that. Everything below this end is committed,
-except perhaps the markers with which the replica aborts transactions after a rewind. The loader
-waits for their commit.
+confirmed; only its own coordinator writes after that. Everything below this end is committed, with
+one exception: after a forced recovery or a restore has truncated the log, the replica appends abort
+markers for the open transactions. The loader waits until those are committed.
 
 Most records of such a log are overridden by later ones. So the loader first keeps the last value of
 each key as bytes, and then decodes only these values. A value that cannot be decoded is an error
@@ -32,10 +33,11 @@ from raftlog.errors import ReadFailed, WouldBlock
 from raftlog.time_slices import slices
 
 SLICE_BYTES = 64 * 1024
-"""The loader reads this many bytes per time slice: about a thousand records, in a millisecond or
-two."""
+"""The loader reads this many bytes of the log before it lets other work run on the event loop. That
+is about a thousand records, and takes a millisecond or two."""
 SLICE_KEYS = 500
-"""The loader decodes this many values per time slice, which takes a millisecond or two."""
+"""The loader decodes this many record values before it lets other work run on the event loop. That
+takes a millisecond or two."""
 
 T = TypeVar("T")
 Batches = list[tuple[BatchHeader, memoryview]]
@@ -88,10 +90,10 @@ class LatestValues:
         return fresh  # type: ignore[return-value]
 
     def _read_singly(self, batches: Batches, start: int) -> dict[bytes, bytes | None]:
-        """Return the last value of every key, decoding the keys one by one.
+        """Return the last value of every key in these batches, decoding the keys one by one.
 
-        This slow path skips records before `start`, and normalizes keys that are not in the form
-        written here, since different bytes may encode the same key.
+        This is the slow path of `_read`. It skips records before offset `start`, and re-encodes
+        each key in its canonical form, since different bytes may encode the same key.
         """
         found = {}
         for _, batch in batches:
@@ -113,8 +115,8 @@ class LatestValues:
 
 
 class Loader:
-    """This loads one partition of an internal topic, and then calls `done` or `failed`, unless it
-    is cancelled."""
+    """This reads one partition of an internal topic into a new coordinator's memory. It then calls
+    the callback `done`, or `failed` if the log cannot be read, unless it was cancelled."""
 
     def __init__(
         self,
@@ -127,9 +129,14 @@ class Loader:
         failed: Callable[[str], None],
         seen: Callable[[Batches], None] = lambda batches: None,
     ) -> None:
-        """`later` schedules a time slice (`raftlog.time_slices`). `then` is further work in slices,
-        which runs after all records are loaded. `failed` gets the reason if the log cannot be read.
-        `seen` gets all batches as they are read."""
+        """Prepare to load the log of `replica` into `state`, in short steps.
+
+        - `later` schedules the next step on the event loop (`raftlog.time_slices`).
+        - `then` is a generator with the coordinator's own startup work, which is run step by step
+          after all records are loaded.
+        - `failed` is called with the reason if the log cannot be read.
+        - `seen` is called with all batches as they are read.
+        """
         self._replica = replica
         self._later = later
         self._schema = schema
@@ -145,7 +152,7 @@ class Loader:
         self._slices = self._work()
 
     def start(self) -> None:
-        """Schedule the first slice."""
+        """Start loading the log, by scheduling the first step on the event loop."""
         self._later(self._step)
 
     def cancel(self) -> None:
@@ -154,8 +161,9 @@ class Loader:
         self._latest = LatestValues(self._schema)
 
     def _step(self, error: ReadFailed | None = None) -> None:
-        """Do one slice of the load, and schedule the next. A read from the disk that fails is
-        retried, while clients get COORDINATOR_LOAD_IN_PROGRESS."""
+        """Read or decode the next small part of the log, and schedule the following step. If a
+        read from the disk fails, it is retried, and clients keep getting
+        COORDINATOR_LOAD_IN_PROGRESS."""
         if self._cancelled:
             return
         if self._replica.high_watermark < self._end:
@@ -175,8 +183,9 @@ class Loader:
             self._later(self._step)
 
     def _work(self) -> Iterator[bool]:
-        """Decode and apply the collected values after the whole log is read, yielding False after
-        every slice."""
+        """Decode the last value of each key and apply it to the coordinator's state, after the
+        whole log has been read. The generator yields False (not finished) at intervals, so that
+        other work can run on the event loop."""
         latest, self._latest = self._latest, LatestValues(self._schema)
         for some in slices(latest.items(), SLICE_KEYS):
             for key, value in some:

@@ -40,11 +40,12 @@ class OpenChanges:
         self._apply = apply
         self._size_of = size_of
         self._changes: dict[int, dict[Key, tuple[int, Any]]] = {}
-        """By producer id and key, this has each change's sequence number in the order of writing,
-        and its value."""
+        """This holds the changes of open transactions, as {producer id: {record key: (sequence
+        number, value)}}. The sequence numbers give the order in which the changes were written to
+        the log."""
         self._writers: dict[Key, dict[int, None]] = {}
-        """For each key, this has the producers with an open change of it, in the order of
-        writing."""
+        """This maps each record key to the ids of the producers whose open transactions have
+        written it, in the order of those writes."""
         self._written = 0
         self.size_bytes = 0
 
@@ -94,8 +95,9 @@ class OpenChanges:
         self._changes.pop(producer_id, None)
 
     def _replace(self, key: Key, written: int) -> None:
-        """Discard the key's held-back changes whose sequence number is not above `written`, because
-        a later write has taken effect."""
+        """Discard the writes of `key` by open transactions, up to sequence number `written`. A
+        write that is later in the log has taken effect, so these must not override it when their
+        transactions commit."""
         earlier = []
         for producer_id in self._writers.get(key, ()):
             if self._changes[producer_id][key][0] > written:

@@ -1,10 +1,13 @@
-"""Asks a transaction's coordinator before a partition accepts the first records of a producer.
+"""Lets a partition's leader check with the transaction coordinator that the partition is part of a
+producer's open transaction, before it accepts the first records of that transaction.
+
+Brokers use this internal RPC for the check:
 
     admit_to_transaction  [transactional id, producer id, epoch, adds, [[topic, partition], ...]]
                           ->  error
 
-With `adds` the coordinator adds the partitions to the transaction (KIP-890, part 2); without, the
-client must have done that, and the coordinator checks it (part 1).
+If `adds` is true, the coordinator adds the partitions to the transaction (KIP-890, part 2).
+Otherwise the client must have added them, and the coordinator only verifies that (part 1).
 """
 
 from __future__ import annotations

@@ -37,15 +37,17 @@ from raftlog.time_slices import slices
 log = structlog.get_logger()
 
 PAUSED_US = 500_000
-"""A timer that fires this late indicates that the process was paused. Waiting requests are then
-read before transactions time out."""
+"""If a timer fires this much too late, the broker process is assumed to have been paused. The
+broker then reads the requests that arrived meanwhile before it aborts timed-out transactions, so
+that a timely EndTxn still counts."""
 AGAIN_US = 1_000_000
 """If a write that the coordinator makes on its own, such as an abort, is refused, it is retried
 after this pause."""
 LIVE_BYTES_MAX = 64 * 1024 * 1024
 """Above this size of live records in one partition, new transactional ids are refused."""
 SLICE_IDS = 500
-"""One time slice restores, resumes or checks the expiry of this many transactional ids."""
+"""The coordinator processes this many transactional ids before it lets other work run on the event
+loop, when it loads them, resumes their transactions, or checks them for expiry."""
 
 
 class TransactionSettings(NamedTuple):
@@ -59,8 +61,8 @@ class TransactionSettings(NamedTuple):
 Allocate = Callable[[Callable[[ErrorCode, int], None]], None]
 """This function allocates a new producer id, and calls back with it or with an error."""
 Unheard = Callable[[Iterable[int], int], Collection[int]]
-"""This is `Partitions.unheard`. It returns those of the given Raft groups for which this broker may
-have missed a newer leader."""
+"""This function takes Raft group ids and the current time, and returns the groups in which this
+broker may have missed the election of a newer leader. `Partitions.unheard` implements it."""
 OnProducer = Callable[[ErrorCode, Producer], None]
 """This callback is called once, with an error or with the producer id and epoch to use from now
 on."""
@@ -116,8 +118,9 @@ class TransactionCoordinator(PartitionCoordinator):
         self._queues = RequestQueues(reactor)
         self._timers = Deadlines[str](reactor, self._look, PAUSED_US)
         self._adds: dict[tuple[str, Producer], list[tuple[frozenset[TopicPartition], Done]]] = {}
-        """These `add_partitions` calls wait for their turn, by transactional id and producer. Each
-        list is written as one record."""
+        """These `add_partitions` calls wait until earlier requests for their transactional id have
+        finished. They are keyed by (transactional id, producer), and all calls in one list are
+        combined into one record."""
         self._finished: dict[str, Transaction] = {}
         """These transactions have all their markers, but their Complete record is not committed
         yet."""
@@ -126,9 +129,13 @@ class TransactionCoordinator(PartitionCoordinator):
         coordinator becomes active."""
         self._rewound_at = last_rewind(replica.histories)
         self._outdated: set[str] = set()
-        """These ids were last written before a forced recovery or a restore rewound this log.
-        Partitions may have seen later epochs of their producer ids, and would refuse new batches or
-        take them for duplicates."""
+        """These transactional ids were last written before a forced recovery or a restore from
+        backup truncated this coordinator's log.
+
+        The lost records may have raised their producer epochs. Data partitions that have seen those
+        higher epochs would refuse new batches, or take them for duplicates. So these ids get new
+        producer ids.
+        """
         self._start()
 
     # --- life cycle
@@ -243,10 +250,11 @@ class TransactionCoordinator(PartitionCoordinator):
         return self.state is CoordinatorState.ACTIVE
 
     def _marked(self, name: str, known: Transaction) -> None:
-        """Complete a transaction whose markers are all written, and let the id's next request run.
+        """Write the Complete record of a transaction whose markers are all written, and let the
+        next request for its transactional id run.
 
-        That request need not wait for the Complete record, because its own record follows it in the
-        log.
+        That request need not wait until the Complete record is committed, because its own record
+        comes later in the same log.
         """
         finished = self._finished[name] = transaction.finish(known, self._reactor.wall_ms())
         self._write_finished(name, finished)
@@ -272,8 +280,9 @@ class TransactionCoordinator(PartitionCoordinator):
         self._submit([StateChange(TransactionKey(name), finished)], written)
 
     def _watch(self, name: str, known: Transaction) -> None:
-        """Set the timer that aborts an open transaction at its timeout, or at once if it was open
-        when this log was rewound."""
+        """Set the timer that aborts an open transaction at its timeout. The timer fires at once if
+        the transaction was already open when a forced recovery or a restore truncated this
+        coordinator's log."""
         open_ms = max(0, self._reactor.wall_ms() - known.started_ms)
         left_us = 0 if name in self._outdated else 1000 * max(0, known.timeout_ms - open_ms)
         self._timers.set(name, self._reactor.now_us() + left_us)
@@ -352,8 +361,13 @@ class TransactionCoordinator(PartitionCoordinator):
         return transaction.fence(self._past_lost_epochs(name, known), self._reactor.wall_ms())
 
     def _past_lost_epochs(self, name: str, known: Transaction) -> Transaction:
-        """Treat all epochs as used if the id was last written before a rewind of this log, so that
-        it gets a new producer id."""
+        """Return `known` with its producer epoch raised to the maximum, if the transactional id was
+        last written before a forced recovery or a restore truncated this coordinator's log.
+        Otherwise return it unchanged.
+
+        With its epochs used up, the id gets a new producer id. That avoids reusing epochs that the
+        lost records may have handed out.
+        """
         if name not in self._outdated:
             return known
         return known._replace(epoch=max(known.epoch, LAST_EPOCH))
@@ -365,8 +379,11 @@ class TransactionCoordinator(PartitionCoordinator):
         change: Callable[[int, int], Transaction],
         done: OnProducer,
     ) -> None:
-        """Write the state that `change(fresh producer id, now)` returns. A producer id is allocated
-        only if the transactional id is new or its epochs are used up."""
+        """Compute and write a transactional id's next state, after allocating a new producer id if
+        it needs one: if the transactional id is new, or its producer epochs are used up.
+
+        `change` takes the new producer id (or -1) and the current time, and returns the next state.
+        """
         if not transaction.needs_producer_id(known):
             self._change(name, known, partial(change, NONE), done)
             return

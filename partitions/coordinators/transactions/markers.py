@@ -1,12 +1,14 @@
 """Sends the commit and abort markers of transactions to the partitions' leaders, and writes them
 there.
 
+Brokers use this internal RPC, which returns an error code for each partition of each transaction:
+
     end_transactions  [[producer id, epoch, coordinator epoch, commits, epoch is new,
                         [[topic, partition], ...]], ...]  ->  [[error, ...], ...]
 
-The markers of one pass of the event loop go to a broker in one request. A failed marker is retried
-when leaders change, or after a pause. The sender stops when its coordinator is closed: the next
-coordinator sends all markers again, and a partition recognizes a marker that it already has.
+The markers of one iteration of the event loop go to a broker in one request. A failed marker is
+retried when leaders change, or after a pause. The sender stops when its coordinator is closed: the
+next coordinator sends all markers again, and a partition recognizes a marker that it already has.
 """
 
 from __future__ import annotations
@@ -49,12 +51,14 @@ _END = tuple_of(
 _ENDS = Items(_END, low=1, high=MARKERS_MAX)
 _ERRORS = Items(Items(OneOf(ErrorCode), high=MARKERS_MAX), high=MARKERS_MAX)
 _WRITTEN = (ErrorCode.NONE, ErrorCode.INVALID_PRODUCER_EPOCH)
-"""Both outcomes count as written. The second means that the partition has seen a newer producer
-epoch, so the transaction has already ended there."""
+"""If a partition's leader returns either of these codes, the transaction marker need not be sent
+again. INVALID_PRODUCER_EPOCH means that the partition has seen a newer producer epoch, so the
+transaction has already ended there."""
 
 
 Part = tuple["_Task", list[TopicPartition]]
-"""This pairs a transaction's marker with some of the partitions that still need it."""
+"""This is one entry of a request to a broker: a transaction that is being ended, and the partitions
+led by that broker that still need its commit or abort marker."""
 
 
 class _Task:
@@ -103,7 +107,8 @@ class MarkerSender:
         """These transactions still have markers to write."""
         self._fresh: list[_Task] = []
         self._failed: dict[int, _Task] = {}
-        """These tasks wait for the next retry, keyed by `id(task)`."""
+        """These transactions have markers that could not be written, and wait for the next retry.
+        They are keyed by Python's `id()` of the object."""
         self._timer: Timer | None = None
         self._unwatch: Callable[[], None] = lambda: None
 
@@ -173,10 +178,13 @@ class MarkerSender:
         return found
 
     def _forget_deleted(self, task: _Task, partition: TopicPartition, sure: bool) -> None:
-        """Stop sending a marker to a partition that was deleted, and retry the task.
+        """Handle a partition that needs a transaction marker but was missing from this broker's
+        metadata. If it was deleted, it no longer needs the marker. In any case, schedule a retry of
+        the transaction's remaining markers.
 
-        `sure` means that the metadata has caught up. Without that, the partition may just be new,
-        and skipping it would leave the transaction open there.
+        The partition counts as deleted only if the metadata has caught up with the controller
+        (`sure`). Otherwise it may just be new, and skipping it would leave the transaction open
+        there.
         """
         topic = self._image().topic(partition[0])
         if sure and (topic is None or partition[1] >= len(topic.partitions)):
@@ -195,7 +203,8 @@ class MarkerSender:
                 self._again(task)
 
     def _again(self, task: _Task) -> None:
-        """Retry the task after a pause, or as soon as a partition's leader changes."""
+        """Send a transaction's missing markers again after a pause, or as soon as a partition's
+        leader changes."""
         self._failed[id(task)] = task
         if self._timer is None:
             self._timer = self._reactor.call_at(self._reactor.now_us() + AGAIN_US, self._repeat)

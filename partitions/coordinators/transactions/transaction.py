@@ -61,8 +61,9 @@ class Transaction(NamedTuple):
     version: int = 0
     """The last transaction was ended with this transaction version (KIP-890)."""
     last_epoch: int = NONE
-    """The client that requested the current epoch with InitProducerId had this epoch before, or -1.
-    It is stored so that even the next coordinator recognizes a retry."""
+    """This is the producer epoch that the client sent in the InitProducerId request that led to the
+    current epoch, or -1. It is stored so that a retry of that request is recognized, even by the
+    next coordinator."""
 
     @property
     def is_ending(self) -> bool:
@@ -95,10 +96,11 @@ def begin_producer(
     `expected` is the client's previous producer id and epoch, if it continues after an error
     (KIP-360). `fresh_id` is a new producer id if `needs_producer_id` is true.
 
-        `expected` is                              result
-        absent, or the current producer            the next epoch
-        the one for which the current epoch began  the current epoch again, unless it is 32767
-        anything else                              PRODUCER_FENCED
+    - If `expected` is absent or is the current producer, the client gets the next epoch.
+    - If the epoch was already raised for this client, which has not learned that (its response was
+      lost, or its transaction timed out), it gets the current epoch. If that is the reserved epoch
+      32767, it gets a new producer id instead.
+    - Any other client gets PRODUCER_FENCED.
     """
     if known is None:
         return Transaction(fresh_id, 0, timeout_ms, updated_ms=now_ms)
@@ -136,9 +138,11 @@ def begin_producer(
 
 
 def _had_last_epoch(known: Transaction, producer: Producer) -> bool:
-    """Return whether the current epoch was begun for this producer, which has not learned it.
+    """Return whether `producer` is still the rightful owner of the transactional id, although it is
+    one epoch behind.
 
-    Either the response was lost, or its transaction timed out. No other instance has started since.
+    That happens if the response with its new epoch was lost, or if the coordinator raised the epoch
+    to abort its timed-out transaction, and no other producer instance has started since.
     """
     if _ended_with_new_epoch(known, producer):
         return True
@@ -147,8 +151,8 @@ def _had_last_epoch(known: Transaction, producer: Producer) -> bool:
 
 
 def _ended_with_new_epoch(known: Transaction, producer: Producer) -> bool:
-    """Return whether this producer ran the last transaction, whose end raised the epoch to the
-    current one."""
+    """Return whether `producer` is the id and epoch that ran the last completed transaction, and
+    the epoch was raised only because that transaction ended (KIP-890)."""
     if not known.is_complete or known.version < BUMPS_EPOCH:
         return False
     if producer.epoch == LAST_EPOCH and known.epoch == 0:
@@ -160,7 +164,8 @@ def check_producer(known: Transaction | None, producer: Producer) -> Transaction
     """Return `known` if `producer` is the transactional id's current producer, or else raise
     KafkaError.
 
-    The epoch after LAST_EPOCH is never valid, because it serves only to fence a producer.
+    Epoch 32767 is never accepted from a client, because the coordinator uses it only to fence a
+    producer that has epoch 32766.
     """
     if known is None or known.producer_id != producer.id:
         raise KafkaError(
@@ -221,15 +226,17 @@ def end(
     fresh_id: int,
     now_ms: int,
 ) -> Transaction:
-    """Return the state after EndTxn, or `known` itself if the request is a retry.
+    """Return the transactional id's state after an EndTxn request, or `known` itself if the request
+    is a retry. `version` is the request's transaction version (KIP-890).
 
-    state                     request                       result
-    Ongoing                   commit or abort               PrepareCommit or PrepareAbort
-    Complete, same producer   the same outcome              unchanged
-    aborted, same producer    commit, from version 2 on     PRODUCER_FENCED
-    Complete, same producer   any other opposite outcome    INVALID_TXN_STATE
-    no open transaction       abort, from version 2 on      CompleteAbort with the next epoch
-    no open transaction       anything else                 INVALID_TXN_STATE
+    If the transaction is Ongoing, it becomes PrepareCommit or PrepareAbort.
+
+    If the request refers to the transaction that has just completed, it is a retry. It succeeds if
+    it asks for the same outcome, and otherwise raises INVALID_TXN_STATE. From version 2 on, a
+    commit of an aborted transaction raises PRODUCER_FENCED instead.
+
+    If there is no transaction, the request raises INVALID_TXN_STATE. From version 2 on, an abort
+    succeeds instead, and leads to CompleteAbort with the next epoch.
     """
     if known is not None and _is_repeated(known, producer, version):
         if commits and not known.commits and version >= BUMPS_EPOCH:
@@ -275,8 +282,9 @@ def _with_next_epoch(known: Transaction, version: int, fresh_id: int) -> Transac
 
 
 def fence(known: Transaction, now_ms: int) -> Transaction:
-    """Abort the open transaction with a new epoch, which fences its producer until the producer
-    requests that epoch with InitProducerId."""
+    """Return the state in which the coordinator itself aborts the open transaction: PrepareAbort,
+    with the producer epoch raised by one. That fences the producer until it obtains a valid epoch
+    with InitProducerId."""
     return known._replace(
         epoch=known.epoch + 1,
         status=TransactionStatus.PREPARE_ABORT,

@@ -35,8 +35,8 @@ class EnabledMechanism(NamedTuple):
     """connections.max.reauth.ms: clients must re-authenticate within this time. With 0, only
     expiring credentials limit a session."""
     keys: IssuerKeys | None = None
-    """For OAUTHBEARER, these are the token issuer's public keys, which the host must fetch. Other
-    mechanisms have None."""
+    """For OAUTHBEARER, these are the token issuer's public keys (JWKS), which a background task of
+    the broker downloads. Other mechanisms have None."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,8 +54,8 @@ class SaslRules:
 
 
 class SaslStep(NamedTuple):
-    """This is the broker's response to one SASL message, and whether it completes the
-    authentication."""
+    """This is the result of processing one SASL message from a client: the bytes to send back, and
+    whether the client is now authenticated."""
 
     answer: bytes | None
     done: bool = False
@@ -91,10 +91,12 @@ class Authentication:
         """This returns whether the credentials with which the client authenticated are still
         valid."""
         self._exchange: Exchange | None = None
-        """This exchange gets the client's next message. It is None if no authentication is in
-        progress."""
+        """This is the SASL exchange in progress (one run of a mechanism such as SCRAM), which gets
+        the client's next message. It is None if the client is not authenticating."""
         self._current: Exchange = _FAILED
-        """This exchange got the client's last message, and is resumed if that step succeeds."""
+        """This is the SASL exchange (one run of a mechanism such as SCRAM) that processed the
+        client's last message. If that step succeeds with a challenge, the exchange gets the next
+        message too."""
 
     def choose(self, mechanism: str) -> bool:
         """Start an authentication, or return False if the listener does not offer this mechanism.

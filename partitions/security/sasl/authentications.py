@@ -1,10 +1,11 @@
 """Tracks the SASL authentication of all connections of a broker.
 
-The host runs checks that block in threads (`run_blocking`).
-
 A new connection has a limited time to authenticate. A connection whose session has expired may only
 be used to re-authenticate, as in Kafka. A connection whose user was deleted, or has a new password,
 is closed.
+
+Checks of credentials that block, such as LDAP binds, are passed to the callback `run_blocking`,
+which runs them in threads.
 """
 
 from __future__ import annotations
@@ -89,12 +90,13 @@ class Authentications:
         self._listeners = listeners
         self._open: dict[int, OpenAuthentication] = {}
         self._credentials: object = None
-        """These were the cluster's credentials at the last change of the metadata, kept to notice
-        when they change."""
+        """This is the table of users' credentials from the last metadata update. The next update is
+        compared with it, to notice when credentials have changed."""
         self._checks = False
         self.run_blocking: Callable[[BlockingCheck, Done], None] = _not_started
-        """This runs a blocking check in a thread, and calls back with its result. The host sets
-        it."""
+        """This callback runs a blocking check of credentials, such as an LDAP bind, in a thread,
+        and calls back with its result. The broker sets it at startup
+        (`partitions.server.host.authentication_threads`)."""
 
     @property
     def listeners(self) -> list[str]:
@@ -102,8 +104,8 @@ class Authentications:
         return list(self._listeners)
 
     def key_sets(self) -> list[IssuerKeys]:
-        """Return the OAUTHBEARER key sets of all listeners, which the host must fetch and
-        refresh."""
+        """Return the OAUTHBEARER key sets (JWKS) of all listeners, so that the broker's background
+        task can download and refresh them."""
         mechanisms = [m for rules in self._listeners.values() for m in rules.mechanisms.values()]
         return [mechanism.keys for mechanism in mechanisms if mechanism.keys is not None]
 

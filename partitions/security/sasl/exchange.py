@@ -46,8 +46,8 @@ class Authenticated(NamedTuple):
 
 
 class BlockingCheck(NamedTuple):
-    """This is a step of an authentication that blocks, for example on an LDAP server. The host runs
-    it in a thread."""
+    """This is a step of an authentication that blocks, for example on an LDAP server. The broker
+    runs it in a thread, so that the event loop continues."""
 
     run: Callable[[], bytes | Authenticated]
     """This performs the check, and returns the next challenge or the authenticated user. It raises

@@ -34,8 +34,8 @@ KEYS_MAX: Final = 1_000
 CANDIDATES_MAX: Final = 8
 """At most this many keys are tried for a token whose header does not identify a single one."""
 _KINDS: Final[dict[str, Any]] = {"RSA": (RSAKey, "ne"), "EC": (ECKey, "xy"), "OKP": (OKPKey, "x")}
-"""This maps a JSON Web Key's type to its class, and to the one-letter names of its public
-parameters."""
+"""This maps a JSON Web Key's type (`kty`) to the class that parses such keys, and to a string in
+which each letter names one public parameter. For example, "ne" stands for RSA's `n` and `e`."""
 _THUMBPRINTS: Final = ("x5t", "x5t#S256")
 
 
@@ -63,8 +63,8 @@ class TokenRules(NamedTuple):
 
 
 class IssuerKeys:
-    """This holds the public keys with which tokens are verified. The host fetches them from the
-    issuer's `url`."""
+    """This holds an OAuth issuer's public keys (its JWKS), with which tokens are verified. A
+    background task of the broker downloads them from `url`."""
 
     def __init__(self, url: str, refresh_ms: int, retry_ms: int, retry_ms_max: int) -> None:
         self.url = url

@@ -13,8 +13,9 @@ from partitions.security.sasl.exchange import UNKNOWN, SaslFailed
 SEVERAL: Final = "the LDAP server has several entries for this user"
 _SPECIAL: Final = re.compile(r'[\\,+"<>;=#]')
 _OTHER_FORMS: Final = re.compile(r"[\\/={]")
-"""A name with one of these characters could be read as a DN, or as another form of some account's
-name in Active Directory."""
+"""This matches characters that are unsafe in a user name for an LDAP bind. With them, the server
+could read the name as a DN, or as another way to name an Active Directory account, such as a
+domain-qualified name."""
 Check = Callable[[str, bytes], bool]
 """This function takes a user and a password, and returns whether they match. It blocks, and raises
 SaslFailed for an unusable user, or NotReady if the server does not respond."""

@@ -16,7 +16,8 @@ from typing import Final, NamedTuple, TypeAlias
 from partitions.coordinators.groups.assigned.members import NOTHING, Assignment, TopicIdPartition
 
 PASSES_MAX: Final = 10
-"""The uniform assignor balances at most this many times when topics have different subscribers."""
+"""If topics have different subscribers, moving partitions of one topic can unbalance the others.
+The uniform assignor then repeats its balancing, at most this many times."""
 
 
 class Subscriber(NamedTuple):
@@ -104,8 +105,8 @@ def _number_of_members(pool: tuple[tuple[str, ...], set[bytes]]) -> tuple[int, t
 
 
 class _Pool:
-    """A pool holds topics with identical subscribers, so any of its partitions may go to any of
-    them."""
+    """This is a set of topics that all have the same subscribers. The uniform assignor distributes
+    their partitions together, since any of these partitions may go to any of those members."""
 
     def __init__(
         self,
@@ -113,7 +114,8 @@ class _Pool:
         topics: set[bytes],
         shares: dict[str, set[TopicIdPartition]],
     ) -> None:
-        """`shares` has every member's partitions of all topics. The pools share and modify it."""
+        """`shares` maps each member id to the partitions assigned to it so far, of all topics. All
+        `_Pool` objects of one assignment modify this same dictionary."""
         self.topics = topics
         self._subscribers = subscribers
         self._shares = shares
@@ -128,8 +130,9 @@ class _Pool:
             heappush(heap, (size + 1, member_id))
 
     def balance(self) -> bool:
-        """Move this pool's partitions from the most to the least loaded subscribers, until their
-        counts differ by at most one. Return whether any partition moved."""
+        """Move partitions of these topics from the subscribers with the most partitions to those
+        with the fewest, until their counts differ by at most one or none can be moved. Return
+        whether any partition moved."""
         shares, moved = self._shares, False
         own = {
             member_id: sorted(

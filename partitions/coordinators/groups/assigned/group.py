@@ -71,8 +71,9 @@ class AssignedGroup(ABC, Generic[S, R, A]):
     blank: S
     """A new member has this subscription until its first heartbeat is applied."""
     outer_records: ClassVar[tuple[KeyKind, ...]] = ()
-    """These extra record types, such as a topology, are written before the group's epoch record and
-    deleted after it."""
+    """These are the additional record types that a kind of group stores, such as a streams group's
+    topology. They are written before the record with the group epoch and deleted after it, so that
+    they exist whenever the group does."""
 
     def __init__(self, group_id: str, settings: ConsumerGroupSettings) -> None:
         self.group_id = group_id
@@ -92,8 +93,9 @@ class AssignedGroup(ABC, Generic[S, R, A]):
         self._static: dict[str, AssignedMember[S]] = {}
         """This has the static members by instance id."""
         self._owners: dict[object, str] = {}
-        """This maps each exclusive claim (see `claims`), such as a partition, to the id of the
-        member that holds it."""
+        """This maps each resource that only one member may hold at a time, such as a partition, to
+        the id of the member that holds it. The method `claims` says which resources an assignment
+        takes."""
         self._since: dict[str, dict[tuple[Any, int], int]] = {}
         """By member id and partition, this has the member epoch in which the member got the
         partition. Offset commits with that epoch or a later one are accepted."""
@@ -102,8 +104,8 @@ class AssignedGroup(ABC, Generic[S, R, A]):
         last looked up."""
         self._unwritten: dict[ConsumerKey, None] = {}
         self._why: Rebalance | None = None
-        """This names the member that causes the next group epoch, and why, until that epoch
-        begins."""
+        """This says which member is causing a rebalance, and why, for the broker's log. It is
+        cleared when the new group epoch begins."""
         self._begun: Rebalance | None = None
 
     # --- hooks
@@ -130,7 +132,8 @@ class AssignedGroup(ABC, Generic[S, R, A]):
     @property
     @only_reads
     def named_topics(self) -> frozenset[str]:
-        """Return the names of the topics that appear in the description of the group."""
+        """Return the names of all topics that a describe response for this group mentions. For a
+        streams group that includes its internal topics."""
         return self.topics
 
     @abstractmethod
@@ -152,8 +155,8 @@ class AssignedGroup(ABC, Generic[S, R, A]):
 
     @abstractmethod
     def assigned_as(self, partitions: Iterable[tuple[str, int]]) -> Iterable[tuple[Any, int]]:
-        """Translate (topic name, partition) pairs into the items that an assignment has for
-        them."""
+        """Translate (topic name, partition) pairs into the form that assignments use: (topic id,
+        partition) pairs, or tasks in a streams group."""
 
     @property
     @only_reads
@@ -169,7 +172,8 @@ class AssignedGroup(ABC, Generic[S, R, A]):
         return "Stable" if stable else "Reconciling"
 
     def encode_record(self, kind: KeyKind) -> bytes:
-        """Encode the value of the group's epoch record, or of one of its `outer_records`."""
+        """Encode the value of a record about the whole group. `kind` selects the record with the
+        group epoch, or an additional one such as a streams group's topology."""
         return self.layout.encode_group_epoch(self._epoch)
 
     def on_record(self, kind: KeyKind, value: bytes) -> None:
@@ -219,8 +223,8 @@ class AssignedGroup(ABC, Generic[S, R, A]):
         return self
 
     def _is_left_over(self, key: ConsumerKey) -> bool:
-        """Return whether the record belongs to a member, pattern or group that was only partly
-        deleted."""
+        """Return whether a loaded record was left behind by an interrupted deletion: its member or
+        group no longer exists, or no member subscribes to its regular expression."""
         if key.kind is KeyKind.PATTERN:
             return all(each.subscription.pattern != key.name for each in self.members.values())
         return key.name not in self.members if key.name else self.is_erased
@@ -344,11 +348,13 @@ class AssignedGroup(ABC, Generic[S, R, A]):
         self._begun = None
 
     def _begin_epoch(self, topics_hash: int, cause: RebalanceCause = RebalanceCause.TOPICS) -> None:
-        """Raise the group epoch above that of the target assignment, unless it is above it already.
+        """Begin a rebalance by raising the group epoch, so that a new target assignment will be
+        computed.
 
-        So all changes until the next target assignment share one epoch, and count as one rebalance.
-        An empty group may have been in that state for long, so its first member counts as a new
-        rebalance. `cause` is reported if no member caused the change.
+        If the epoch is already ahead of the target assignment, it stays as it is. So all changes
+        until the next assignment share one epoch, and are logged as one rebalance. The exception is
+        the first member to join an empty group: it is always logged as a new rebalance, since the
+        group may have been empty for long. `cause` is logged if no member caused the change.
         """
         why, self._why = self._why or Rebalance(cause), None
         is_first = why.cause is RebalanceCause.JOINED and len(self.members) == 1
@@ -358,7 +364,8 @@ class AssignedGroup(ABC, Generic[S, R, A]):
         self._change(self.layout.group)
 
     def take_rebalance(self) -> Rebalance | None:
-        """Return the rebalance that has begun since the last call, or None."""
+        """Return the cause of the rebalance that has begun since the last call, so that it can be
+        logged once. Return None if none has begun."""
         begun, self._begun = self._begun, None
         return begun
 
@@ -516,18 +523,18 @@ class AssignedGroup(ABC, Generic[S, R, A]):
         return [StateChange(key, self._value(key)) for key in sorted(changed, key=self._place)]
 
     def _place(self, key: ConsumerKey) -> int:
-        """Return the rank of a record within one write.
+        """Return the sort key that orders a group's changed records within one write to the log.
 
         A write may span several batches, and a failover may keep only the first ones. In this
         order, every prefix can be loaded:
 
-            rank  record                   why
-             -1   outer records            they exist whenever the group does
-              0   group epoch              it precedes its target assignment
-              1   members, targets
-              2   target epoch             it declares the targets complete
-              3   tombstone of the group   the group outlives its members
-              4   tombstones of outer records
+            key  record                           why
+            -1   additional records (a topology)  they must exist whenever the group does
+             0   group epoch                      it must precede its target assignment
+             1   members, target assignments
+             2   epoch of the target assignment   it declares that assignment complete
+             3   tombstone of the group           the group must outlive its members
+             4   tombstones of additional records
         """
         if key.kind in self.outer_records:
             return -1 if self._epoch.epoch else 4
@@ -632,8 +639,8 @@ class AssignedGroup(ABC, Generic[S, R, A]):
             self._set_pattern(old.pattern, new.pattern)
 
     def _set_pattern(self, old: str, new: str) -> None:
-        """Delete the matched topics of the regular expression `old` if no member subscribes to it
-        any more."""
+        """Handle a member's change of subscription from the regular expression `old` to `new`. If
+        no member uses `old` any more, delete the stored list of topics that match it."""
         if old and old != new:
             if all(each.subscription.pattern != old for each in self.members.values()):
                 self._topics.matches.pop(old, None)
@@ -657,7 +664,9 @@ class AssignedGroup(ABC, Generic[S, R, A]):
         self._change(self.layout.position, member.member_id)
 
     def _own(self, member: AssignedMember[S], partitions: Assignment) -> None:
-        """Record that the member holds `partitions` from now on, and release its other claims."""
+        """Record the member as the owner of the exclusive resources that come with `partitions` (in
+        a consumer group, the partitions themselves). Release those that it no longer holds, so that
+        other members can be given them."""
         before, now = self.claims(member, member.position.held), self.claims(member, partitions)
         for claim in before - now:
             del self._owners[claim]

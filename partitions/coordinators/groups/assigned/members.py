@@ -98,7 +98,8 @@ class AssignmentPosition(NamedTuple):
 
     epoch: int = 0
     previous_epoch: int = 0
-    """The member's heartbeats still have this epoch if the last response to it was lost."""
+    """This was the member's epoch before the current one. Its heartbeats still carry it if the
+    response with the new epoch was lost."""
     state: MemberState = MemberState.STABLE
     assigned: Assignment = NOTHING
     revoked: Assignment = NOTHING

@@ -83,9 +83,11 @@ class Matches(NamedTuple):
 
     topics: frozenset[str] = frozenset()
     image: int = -1
-    """The expression was evaluated at this position of the metadata log."""
+    """The regular expression was last matched against the topics that existed at this position of
+    the metadata log."""
     time_ms: int = -1
-    """The expression was evaluated at this wall-clock time."""
+    """The regular expression was last matched against the cluster's topics at this wall-clock
+    time."""
 
 
 Since: TypeAlias = Mapping[tuple[Any, int], int]
@@ -93,7 +95,8 @@ Since: TypeAlias = Mapping[tuple[Any, int], int]
 
 
 class RecordLayout(NamedTuple, Generic[S]):
-    """A layout has the key types, encoders and decoders for the records of one kind of group."""
+    """This bundles the record types, encoders and decoders with which one kind of group (consumer,
+    share or streams) is stored in `__consumer_offsets`."""
 
     group: KeyKind
     subscription: KeyKind

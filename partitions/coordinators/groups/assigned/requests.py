@@ -77,7 +77,8 @@ class Topics(Protocol):
 
     @property
     def image(self) -> int:
-        """Return the position in the metadata log that this view reflects."""
+        """Return the position in the metadata log up to which this broker's information on topics
+        is current."""
 
     @property
     def time_ms(self) -> int:

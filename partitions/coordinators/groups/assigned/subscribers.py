@@ -25,8 +25,9 @@ from raftlog.only_reads import only_reads
 
 
 class SubscriberGroup(AssignedGroup[Subscription, MemberHeartbeat, HeartbeatAnswer]):
-    """This handles the heartbeats of consumer and share groups. A subclass supplies its record
-    layout, its assignors and its `claims`."""
+    """This is the base class of consumer and share groups, and handles their heartbeats. A subclass
+    supplies its record formats, its assignors, and the method `claims`, which says whether members
+    hold their partitions exclusively."""
 
     blank = Subscription()
     assignors: ClassVar[Mapping[str, Assignor]]

@@ -376,13 +376,15 @@ class ClassicGroup:
         self._phases.tick(now_us)
 
     def forget(self, now_us: int, ticket: Ticket) -> None:
-        """Abandon the pending request `ticket`, whose connection has closed. Its member stays for
-        one more session, and counts as joined. Unknown tickets are ignored."""
+        """Abandon the pending JoinGroup or SyncGroup request `ticket`, whose connection has closed.
+        Its member stays in the group for one more session timeout, and rebalances do not wait for
+        it. Do nothing if the request is not pending."""
         self._phases.forget(now_us, ticket)
 
     def persisted(self, now_us: int, token: int, error: ErrorCode) -> None:
-        """Report the outcome of the `Persist` effect with this token: NONE if its record is
-        committed, or else the error."""
+        """Tell the group how the write of one of its records has ended. `token` identifies the
+        write, as given in the group's `Persist` instruction. `error` is NONE if the record is
+        committed."""
         self._phases.writing.done(now_us, token, error)
 
     def drop(self, error: ErrorCode) -> None:
@@ -396,7 +398,8 @@ class ClassicGroup:
         self._phases.rebalance(now_us, why)
 
     def take_rebalance(self) -> Rebalance | None:
-        """Return the rebalance that has begun since the last call, or None."""
+        """Return the cause of the rebalance that has begun since the last call, so that it can be
+        logged once. Return None if none has begun."""
         begun, self._phases.begun = self._phases.begun, None
         return begun
 

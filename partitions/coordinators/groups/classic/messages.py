@@ -28,8 +28,9 @@ class Requester(Protocol[_A_contra]):
 
 
 Ticket: TypeAlias = Requester[Any]
-"""A ticket stands for one pending JoinGroup or SyncGroup request. The state machines only compare
-tickets, and never call them."""
+"""A ticket is the handle of one pending JoinGroup or SyncGroup request, through which the
+coordinator sends the response. A group's state machine only stores and compares tickets, and never
+calls them."""
 
 
 class ClassicGroupState(Enum):
@@ -101,8 +102,9 @@ class SyncAnswer:
 
 @dataclass(frozen=True, slots=True)
 class Persist:
-    """Write the group's metadata record, in the order of these effects, and call
-    `ClassicGroup.persisted` with `token` when it is committed or refused."""
+    """With this instruction a classic group asks its coordinator to write the group's record to
+    `__consumer_offsets`. The coordinator must write such records in order, and call
+    `ClassicGroup.persisted` with `token` when each is committed or refused."""
 
     token: int
     snapshot: GroupSnapshot | None

@@ -1,7 +1,9 @@
 """The states of a classic group, and the transitions between them.
 
-`Phases` has the members, generations, deadlines and pending responses; `group` validates requests.
-Each request is answered once, because a response removes the request's ticket from its member.
+`Phases` has the members, generations, deadlines and pending responses. The module `group` validates
+requests before they get here. A waiting JoinGroup or SyncGroup request is represented by a handle,
+called its ticket. Sending the response removes the ticket from its member, so each request is
+answered once.
 """
 
 from __future__ import annotations
@@ -33,8 +35,8 @@ POSTPONE_US_MIN = 1_000_000
 checks again."""
 _REBALANCING = ErrorCode.REBALANCE_IN_PROGRESS
 Then: TypeAlias = Callable[[int, ErrorCode], None]
-"""This callback gets the current time and the outcome of a write: NONE if the record is committed,
-or the error."""
+"""This callback is called when a write of the group's record has ended. It gets the current time,
+and NONE if the record is committed or else the error."""
 
 
 def because(cause: RebalanceCause, member: ClassicMember, client_reason: str = "") -> Rebalance:
@@ -59,11 +61,12 @@ class Phases:
         self.waiting = PendingAnswers()
         self.writing = PendingRecords(loaded)
         self.due_us: int | None = None
-        """No deadline of the group is earlier than this. Setting a deadline lowers it if
-        necessary, and only a tick makes it exact, so that a heartbeat does not iterate over the
-        other members."""
+        """`tick` must be called at this time, which is no later than the group's earliest timeout,
+        or None if there is no timeout. It may be too early: only `tick` recomputes it exactly, so
+        that a heartbeat need not iterate over all members."""
         self.begun: Rebalance | None = None
-        """This describes the latest rebalance until the coordinator takes it for its log."""
+        """This has the cause of the rebalance that has just begun. The coordinator writes it to the
+        broker's log, and resets it to None."""
         self._unsynced: set[str] = set()  # members of this generation that have not synced
         self._assigned = False  # this generation's assignments are being written
         self._join_deadline_us: int | None = None
@@ -92,7 +95,8 @@ class Phases:
             self.rebalance(now_us, Rebalance(RebalanceCause.TOO_LARGE))
 
     def alive(self, now_us: int, member: ClassicMember) -> None:
-        """Extend the member's session, unless it waits for an answer."""
+        """Restart the member's session timeout. Do nothing while the member waits for a JoinGroup
+        or SyncGroup response, because its session is suspended then."""
         if member.waiting:
             return
         if member.lost:
@@ -106,7 +110,8 @@ class Phases:
             self.due_us = at_us
 
     def remove(self, member: ClassicMember) -> None:
-        """Remove a member; if it waits, it is answered with an error."""
+        """Remove a member from the group, and answer its pending JoinGroup or SyncGroup request
+        with UNKNOWN_MEMBER_ID."""
         self.waiting.refuse_join(self.members, member, ErrorCode.UNKNOWN_MEMBER_ID, "")
         self.waiting.refuse_sync(member, ErrorCode.UNKNOWN_MEMBER_ID)
         self._unsynced.discard(member.member_id)
@@ -173,8 +178,9 @@ class Phases:
         )
 
     def forget(self, now_us: int, ticket: Ticket) -> None:
-        """Abandon the pending request `ticket`, whose connection has closed. Its member stays for
-        one more session, and no rebalance waits for it unless it sends another request."""
+        """Abandon the pending JoinGroup or SyncGroup request `ticket`, whose connection has closed.
+        Its member stays in the group for one more session timeout, but rebalances do not wait for
+        it unless it sends another request."""
         member = self.waiting.forget(self.members, ticket)
         if member is not None:
             self.alive(now_us, member)
@@ -191,8 +197,8 @@ class Phases:
             self.rebalance(now_us, why)
 
     def rebalance(self, now_us: int, why: Rebalance) -> None:
-        """Make all members join again; those that wait for assignments are answered with an
-        error."""
+        """Start a rebalance, in which all members must join again. Pending SyncGroup requests are
+        answered with REBALANCE_IN_PROGRESS."""
         self.begun = why
         if self.state is ClassicGroupState.COMPLETING_REBALANCE:
             self._void_assignments(now_us, _REBALANCING)
@@ -335,7 +341,8 @@ class Phases:
         self._write(self._snapshot({m.member_id: m.assignment for m in self.members}), then)
 
     def write_tombstone(self, then: Then) -> None:
-        """Write the group's tombstone."""
+        """Queue the tombstone that deletes this group's record from `__consumer_offsets`. `then` is
+        called later with the outcome."""
         self._write(None, then)
 
     def _write(self, snapshot: GroupSnapshot | None, then: Then) -> None:
@@ -400,10 +407,11 @@ class Phases:
 
 
 class PendingAnswers:
-    """This tracks the JoinGroup and SyncGroup requests that wait for a response, each as a ticket.
+    """This tracks a classic group's JoinGroup and SyncGroup requests that wait for a response. Each
+    is represented by a handle, called its ticket, which is stored on its member.
 
-    A response removes the ticket from its member, so no request is answered twice. A member's
-    second request makes its first one fail, so none is left open.
+    Responding removes the ticket, so no request is answered twice. If a member sends a second
+    request, its first one is answered with an error, so none waits forever.
     """
 
     __slots__ = ("_by_ticket", "effects")
@@ -414,15 +422,17 @@ class PendingAnswers:
         self._by_ticket: dict[Ticket, ClassicMember] = {}
 
     def join(self, members: ClassicMembers, member: ClassicMember, ticket: Ticket) -> None:
-        """Register the member's JoinGroup, and fail an earlier one. Raise ValueError if the ticket
-        is in use."""
+        """Record that the member waits for the response to the JoinGroup request `ticket`. If an
+        earlier JoinGroup of the member still waits, answer it with REBALANCE_IN_PROGRESS. Raise
+        ValueError if `ticket` is already registered."""
         self.refuse_join(members, member, ErrorCode.REBALANCE_IN_PROGRESS, member.member_id)
         self._register(ticket, member)
         members.set_join_ticket(member, ticket)
 
     def sync(self, member: ClassicMember, ticket: Ticket) -> None:
-        """Register the member's SyncGroup, and fail an earlier one. Raise ValueError if the ticket
-        is in use."""
+        """Record that the member waits for the response to the SyncGroup request `ticket`. If an
+        earlier SyncGroup of the member still waits, answer it with REBALANCE_IN_PROGRESS. Raise
+        ValueError if `ticket` is already registered."""
         self.refuse_sync(member, ErrorCode.REBALANCE_IN_PROGRESS)
         self._register(ticket, member)
         member.sync_ticket = ticket
@@ -430,13 +440,15 @@ class PendingAnswers:
     def answer_join(
         self, members: ClassicMembers, member: ClassicMember, answer: JoinAnswer
     ) -> None:
-        """Answer the member's JoinGroup."""
+        """Queue `answer` as the response to the member's pending JoinGroup request, which then no
+        longer counts as pending."""
         del self._by_ticket[answer.ticket]
         members.set_join_ticket(member, None)
         self.effects.append(answer)
 
     def answer_sync(self, member: ClassicMember, answer: SyncAnswer) -> None:
-        """Answer the member's SyncGroup."""
+        """Queue `answer` as the response to the member's pending SyncGroup request, which then no
+        longer counts as pending."""
         del self._by_ticket[answer.ticket]
         member.sync_ticket = None
         self.effects.append(answer)
@@ -454,7 +466,8 @@ class PendingAnswers:
             self.answer_sync(member, SyncAnswer(member.sync_ticket, error))
 
     def forget(self, members: ClassicMembers, ticket: Ticket) -> ClassicMember | None:
-        """Drop the ticket of a closed connection; returns the member that waited, if any."""
+        """Stop tracking the pending JoinGroup or SyncGroup request `ticket`, whose connection has
+        closed. Return the member that sent it, or None if the request is not pending."""
         member = self._by_ticket.pop(ticket, None)
         if member is None:
             return None
@@ -505,13 +518,16 @@ class PendingRecords:
         return self._committed
 
     def write(self, snapshot: GroupSnapshot | None, then: Then) -> Persist:
-        """Return the effect that writes the record. `then` is called later with the outcome."""
+        """Register a pending write of the group's record (a tombstone if `snapshot` is None), and
+        return the `Persist` instruction that makes the coordinator append it. `then` is called
+        later with the outcome."""
         self._written += 1
         self._under_way[self._written] = _Write(snapshot, then)
         return Persist(self._written, snapshot)
 
     def done(self, now_us: int, token: int, error: ErrorCode) -> None:
-        """Pass the outcome of the write `token` to its callback, unless the write was abandoned."""
+        """Handle the outcome of the pending write with the number `token`: remember its record if
+        it is committed, and call its callback. A write that `give_up` has abandoned is ignored."""
         write = self._under_way.pop(token, None)
         if write is None:
             return
@@ -520,7 +536,8 @@ class PendingRecords:
         write.then(now_us, error)
 
     def give_up(self) -> None:
-        """Abandon the pending records: their outcomes are ignored."""
+        """Forget all pending writes of the group's record, so that their callbacks are never
+        called."""
         self._under_way.clear()
 
 
@@ -565,8 +582,9 @@ class Replacement:
     can_skip: bool
 
     def written(self, now_us: int, error: ErrorCode) -> None:
-        """Answer the new member once its record is committed. If the write was refused, restore the
-        old member."""
+        """Finish the replacement of a restarted static member, when the write of the group's record
+        with its new member id has ended. On success, answer its JoinGroup. If the write was
+        refused, answer with an error, and put the old member back."""
         phases, new = self.phases, self.new
         overtaken = (
             phases.state is not ClassicGroupState.STABLE or phases.generation != self.generation
@@ -583,9 +601,12 @@ class Replacement:
             self._answer(now_us, new.join_ticket)
 
     def _answer(self, now_us: int, ticket: Ticket) -> None:
-        """Answer the JoinGroup so that a restarted leader does not assign partitions again. New
-        clients get `skip_assignment`; old clients are told that the previous member id is the
-        leader."""
+        """Answer the JoinGroup of a restarted static member with the current generation.
+
+        If that member is the group's leader, it must not compute a new assignment. So clients that
+        understand `skip_assignment` get that flag, and older clients are told that the leader is
+        the member id from before the restart.
+        """
         phases, new = self.phases, self.new
         answer = phases.generation_for(new, ticket)
         if self.can_skip:

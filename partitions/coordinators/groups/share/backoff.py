@@ -16,7 +16,8 @@ class RedeliveryBackoff(NamedTuple):
     first_us: int = 0
     """A record pauses this long after its first failed delivery. With 0, records never pause."""
     max_us: int = 0
-    """Pauses stop growing at this length. A value below `first_us` does not shorten them."""
+    """The redelivery backoff grows with each failed delivery up to this length. If this is less
+    than `first_us`, the backoff stays at `first_us`."""
     factor: float = 1.0
 
     def pause_us(self, deliveries: int, chance: float = 0.0) -> int:

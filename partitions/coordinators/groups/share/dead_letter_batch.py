@@ -37,14 +37,14 @@ BATCH_BYTES = 64 * 1024
 """A batch of dead letters has at most this size, which takes about 10 ms to build. Only a single
 dead letter may be larger."""
 DEAD_LETTER_BYTES_MAX = BATCH_BYTES_MAX + 128 * 1024
-"""This limit fits the largest possible record plus a dead letter's headers, and still lets brokers
-replicate the batch."""
+"""One dead letter may have this many bytes: enough for the largest possible record plus the headers
+that describe its failure, and still small enough for brokers to replicate."""
 RECORDS_MAX = 100_000
 """If the source batch has more records than this, it is not decoded, and its dead letters have no
 copy of their records."""
 HEADERS_MAX = 5_000
-"""A batch of dead letters copies at most this many headers. A record that alone has more is not
-copied."""
+"""At most this many record headers are copied into one batch of dead letters. If a single failed
+record has more, its dead letter has no copy of its key, value or headers."""
 _ANY_BYTES = "surrogateescape"
 """This error handler lets header names be copied unchanged even if they are not valid UTF-8."""
 _REJECTED = f"{REJECTED}."
@@ -71,8 +71,8 @@ class DeadLetters(NamedTuple):
     """The batch is empty if none of the failed records is in the log any more."""
     records: int
     end: int
-    """All failed records before this source offset are in the batch, unless the log has lost
-    them."""
+    """The batch covers the failed records before this offset of the source partition, except those
+    that its log no longer has. Later ones need another batch."""
 
 
 class _Source(NamedTuple):

@@ -49,7 +49,8 @@ REPEAT_US = 60_000_000
 
 
 class DeadLetterDestination(NamedTuple):
-    """This is the partition of a dead-letter topic to write to, with the topic's requirements."""
+    """This names the partition of a dead-letter topic that a batch is written to. `demands` has
+    that topic's rules for records, such as its size limit and whether it requires keys."""
 
     topic: Topic
     partition: int
@@ -105,7 +106,8 @@ class DeadLetterWriter:
         self._rules = rules
         self._topics = topics
         self._busy: set[LedSharePartition] = set()
-        """A task is writing or retrying the dead letters of these share partitions."""
+        """These share partitions already have a background task that writes or retries their dead
+        letters, so no second one is started."""
         self._waiting: deque[tuple[LedSharePartition, Callable[[None], None]]] = deque()
         self._writing: set[LedSharePartition] = set()
         self._goes_on = False
@@ -125,8 +127,8 @@ class DeadLetterWriter:
         return max([now_us - each.since_us for each in self._troubles.values()], default=0) / 1e6
 
     def write(self, led: LedSharePartition) -> None:
-        """Start a task that writes the dead letters of `led.failed`, unless one is already writing
-        or retrying them."""
+        """Start a background task that writes the failed records of the share partition `led` to
+        its group's dead-letter topic, unless such a task is already running."""
         if led not in self._busy:
             self._busy.add(led)
             Task(
@@ -153,8 +155,9 @@ class DeadLetterWriter:
                 led.check()  # Without members, the group may have been deleted: this closes `led`.
 
     async def _write_batch(self, led: LedSharePartition) -> None:
-        """Write one batch of dead letters, then archive their records. If more are left, `write` is
-        called again once the archived state is durable."""
+        """Write one batch of the share partition's failed records to the dead-letter topic, and
+        then mark those records as done. If more are left, `write` is called again once that new
+        state is durable."""
         led.skip_deleted()
         failed, rules = led.failed, self._rules(led.key.group_id)
         if not failed:
@@ -221,8 +224,8 @@ class DeadLetterWriter:
             )
 
     def _solved(self, led: LedSharePartition) -> None:
-        """Stop counting the share partition as failing: its dead letters are written, or this
-        broker no longer handles them."""
+        """Remove the share partition from the list of those whose dead letters cannot be written.
+        Either the write has succeeded, or this broker no longer serves the share partition."""
         trouble = self._troubles.get(led.key.group_id)
         if trouble is None:
             return

@@ -40,8 +40,13 @@ def assign_simple(members: Sequence[Subscriber], sizes: Mapping[bytes, int]) -> 
     used = Counter[TopicIdPartition]()
 
     def with_copies(assigned: Assignment) -> Assignment:
-        """Map a member's partitions to unused virtual copies. In a topic with 5 partitions, copy 2
-        of partition 1 has the number 2 * 5 + 1 = 11."""
+        """Translate a member's current partitions into virtual partitions that no other member has
+        yet.
+
+        Each real partition is represented by several virtual copies, so that the uniform assignor
+        can give it to several members. In a topic with 5 partitions, copy 2 of partition 1 has the
+        number 2 * 5 + 1 = 11.
+        """
         found = []
         for topic, partition in assigned:
             size, copy = sizes.get(topic, 0), used[topic, partition]
@@ -68,12 +73,13 @@ class ShareGroup(SubscriberGroup):
     assignors: ClassVar[Mapping[str, Assignor]] = {"simple": assign_simple}
 
     def is_full(self, request: MemberHeartbeat) -> bool:
-        """Return whether the heartbeat has the subscribed topics, which are all that a share
-        group's member reports."""
+        """Return whether this is a full heartbeat, which omits no field as unchanged. In a share
+        group the only such field is the list of subscribed topics."""
         return request.topics is not None
 
     def claims(self, member: AssignedMember[Subscription], partitions: Assignment) -> Assignment:
-        """Claim nothing, because other members of a share group may read the same partitions."""
+        """Return the empty set: a share group's member holds no partition exclusively, since other
+        members may read the same partitions."""
         return NOTHING
 
     @property

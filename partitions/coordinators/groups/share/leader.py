@@ -47,21 +47,26 @@ from raftlog.seams import Reactor
 from raftlog.thresholds import threshold
 
 AGAIN_US = 200_000
-"""A call to a coordinator or to the controller that was not ready is retried after this pause."""
+"""A share partition waits this long before it retries a call that failed because the group
+coordinator, the share coordinator or the controller was not ready."""
 PAUSED_US = 500_000
-"""A timer that fires this late indicates that the process was paused. Waiting requests are then
-read before locks expire."""
+"""If a timer fires this much too late, the broker process is assumed to have been paused. The
+broker then reads the requests that arrived meanwhile before it expires acquisition locks, so that
+timely acknowledgements still count."""
 RANGES_MAX = 2_000_000
-"""All share groups on a broker may track this many ranges of offsets, at about 200 bytes each.
-Above that, members get only records that are already in flight."""
+"""All share groups on a broker together may track this many ranges (consecutive offsets with the
+same delivery state), at about 200 bytes each. Above that, members get only records that are already
+in flight, and no new ones."""
 READS_MAX = 10
 """One fetch reads the log at most this many times if it finds only transaction markers and aborted
 records."""
 WHOLE_RANGES_MAX = threshold(32, tiny=(0, 2))
-"""A share partition with more ranges than this writes incremental updates instead of snapshots,
-until the updates add up to its own size."""
+"""A share partition with at most this many ranges (consecutive offsets with the same delivery
+state) always writes its whole state to the share coordinator. A larger one writes only its changes,
+until those add up to the size of a full snapshot."""
 UPDATES_MAX = threshold(1000, tiny=(1, 3))
-"""After this many incremental updates, the next write is a full snapshot."""
+"""A share partition sends the share coordinator at most this many incremental updates in a row. The
+next write is a full snapshot of its state."""
 NOT_READY = (
     ErrorCode.COORDINATOR_NOT_AVAILABLE,
     ErrorCode.COORDINATOR_LOAD_IN_PROGRESS,
@@ -72,8 +77,8 @@ _EXCLUDED = (
     ErrorCode.FENCED_STATE_EPOCH,
     ErrorCode.INVALID_REQUEST,
 )
-"""These errors mean that this leader is fenced: a newer leader has read the state, or an
-administrator has reset or deleted it."""
+"""With these errors the share coordinator fences a partition's leader: a newer leader has read the
+share partition's state, or an administrator has reset or deleted that state."""
 
 
 class GroupRules(NamedTuple):
@@ -86,8 +91,9 @@ class GroupRules(NamedTuple):
     read_committed: bool = False
     """share.isolation.level: if true, members get no records of open or aborted transactions."""
     dead_letter_topic: str = ""
-    """errors.deadletterqueue.topic.name: failed records go to this topic. If it is empty, they are
-    just archived."""
+    """errors.deadletterqueue.topic.name: records that were rejected or have used up their
+    deliveries go to this topic. If the name is empty, they are just marked as done, and never
+    delivered again."""
     copies_records: bool = False
     """errors.deadletterqueue.copy.record.enable: dead letters include the failed record's key,
     value and headers."""
@@ -115,34 +121,38 @@ class LedSharePartition:
         """This is the error with which the share partition was closed, or None while it is in
         use."""
         self.partition: SharePartition | None = None
-        """This is the window of records in flight. It is None until the state has been read from
-        the share coordinator."""
+        """This tracks the delivery state of the group's in-flight records in this partition. It is
+        None until the stored state has been read from the share coordinator."""
         self.replica = replica
         self._leader = leader
         self._reactor = leader.reactor
         self._snapshot = ShareSnapshot(DurableState(NO_OFFSET))
         self._watchers = ReplicaWatchers()
         self._waiting: list[Done] = []
-        """These callbacks wait for changes that no write includes yet. They move to `_sent` when
-        the next write begins."""
+        """These callbacks wait for state changes that have not been sent to the share coordinator
+        yet. They move to `_sent` when the next write begins."""
         self._sent: list[Done] = []
         self._changed = self._writing = False
         self._updates_left = self._updated_ranges = 0
         self.failed: list[FailedRecords] = []
-        """These records are durably marked as ARCHIVING, and still need their dead letters."""
+        """These failed records still have to be written to the dead-letter topic. The share
+        coordinator has already stored that they must not be delivered again (Kafka's state
+        ARCHIVING)."""
         self._failed_sent: list[FailedRecords] = []
         self.rests = False
-        """This is true if the group has no members here, so that the share partition closes once
-        everything is written."""
+        """This is true if no member of the group fetches from this broker any more. The share
+        partition then closes as soon as its state and its dead letters are written."""
         self._reader = ShareReader(replica)
         self._is_reading = False
         """This is true while a read from the disk is in flight. There is at most one at a time."""
         self._read_failed: ReadFailed | None = None
-        """The last read from the disk failed so. The next fetch that would have to wait for the
-        disk gets the error."""
+        """This is the error of the last read from the disk, or None. The next fetch that would have
+        to wait for the disk fails with this error."""
         self._deciding: dict[object, Done | None] = {}
-        """These acknowledgements and timeouts have failed some records, and wait for up-to-date
-        settings before their state is written."""
+        """Each entry is a postponed write of the state, with the callback of the acknowledgement
+        that waits for it (None if no client waits). The write is postponed because records were
+        rejected or have used up their deliveries, and what happens to them depends on group
+        settings that must be brought up to date first."""
 
     # --- the durable state
 
@@ -176,10 +186,11 @@ class LedSharePartition:
             self._leader.exists(self.key.group_id, exists)
 
     def _with_current_rules(self, then: Callable[[], None], *, insists: bool = True) -> None:
-        """Call `then` when this broker's metadata has every change of settings made until now,
-        unless the share partition is closed first.
+        """Bring this broker's copy of the group's settings up to date with the controller, and then
+        call `then`, unless the share partition has closed meanwhile.
 
-        If the controller cannot be reached, retry with `insists`, and otherwise call `then` anyway.
+        If the controller cannot be reached, keep retrying if `insists` is true. Otherwise call
+        `then` anyway, with settings that may be stale.
         """
 
         def caught_up(sure: bool) -> None:
@@ -195,8 +206,11 @@ class LedSharePartition:
         ask()
 
     def _begin(self, state: DurableState) -> None:
-        """Open the window of records for deliveries. A new group's start offset is made durable
-        first, so that the next leader cannot choose a later one and skip records."""
+        """Start to deliver records, from the `state` that the share coordinator has returned.
+
+        If the group is new in this partition, its start offset is first chosen and made durable, so
+        that the next leader cannot choose a later one and skip records.
+        """
         limits = self._leader.rules(self.key.group_id).limits
 
         def begin(error: ErrorCode = ErrorCode.NONE) -> None:
@@ -223,8 +237,11 @@ class LedSharePartition:
             begin()
 
     def _window(self, state: DurableState, limits: ShareLimits) -> SharePartition:
-        """Reuse the window that was kept when the last member left, with its backoff pauses, or
-        else build one from `state`."""
+        """Return the object that tracks the group's in-flight records in this partition.
+
+        If one was cached when the group's last member left, it is reused, so that its redelivery
+        backoffs continue. Otherwise a new one is built from the stored `state`.
+        """
         now_us = self._reactor.now_us()
         kept = self._leader.resting.take(self.key, self.epoch, state)
         if kept is not None:
@@ -236,7 +253,8 @@ class LedSharePartition:
         return SharePartition(state, limits, traffic, now_us=now_us, chance=chance)
 
     def _follow_rules(self, partition: SharePartition) -> GroupRules:
-        """Apply the group's current settings to its window of records, and return them."""
+        """Look up the share group's current settings, apply their limits to `partition`, and return
+        the settings."""
         rules = self._leader.rules(self.key.group_id)
         if partition.adopt(rules.limits, self._reactor.now_us()):
             self._leader.touched(self)
@@ -268,8 +286,9 @@ class LedSharePartition:
         look()
 
     def _save(self, done: Done | None, state: DurableState | None = None) -> None:
-        """Schedule a write of the state, after the one in flight if there is one. `done` is called
-        when the state is durable, or the share partition closes."""
+        """Schedule a write of this share partition's state to the share coordinator, after the
+        write in flight if there is one. `done` is called when the state is durable, or with an
+        error if the share partition closes first."""
         if done is not None:
             self._waiting.append(done)
         self._changed = True
@@ -324,10 +343,11 @@ class LedSharePartition:
                 self.rest()
 
     def _note_failed(self) -> None:
-        """Start the dead letters of the records that the last durable write marked as ARCHIVING.
+        """Start to write failed records to the dead-letter topic, but only those that the share
+        coordinator has already stored as failed for good (ARCHIVING).
 
-        Before that write, a failover could still deliver the record again although it has a dead
-        letter.
+        If a dead letter were written before that, the next leader could deliver the record again
+        after a failover.
         """
         if self.partition is not None:
             self.failed = self.partition.still_failed(self._failed_sent)
@@ -335,18 +355,20 @@ class LedSharePartition:
             self._leader.write_dead_letters(self)
 
     def archive(self, failed: list[FailedRecords], end: int) -> None:
-        """Archive the `failed` records before offset `end`, whose dead letters are durable now."""
+        """Mark the `failed` records before offset `end` as done, and save that state. The caller
+        has written them durably to the dead-letter topic, or the group has no such topic any
+        more."""
         if self.partition is not None:
             self.partition.archive(failed, end)
             self._save(None)
             self._after()
 
     def skip_deleted(self) -> None:
-        """Move the group's start offset up to the log's, after retention or a trim has deleted
-        records.
+        """Advance the group's start offset to the log start offset, after retention or
+        DeleteRecords has removed records.
 
-        The number of skipped offsets that were not done is stored together with the new start, so
-        they are counted once, and never as done.
+        The number of unfinished offsets that are skipped is stored in the same write as the new
+        start offset. So they are counted as deleted exactly once, and never as consumed.
         """
         if self.partition is None:
             return
@@ -357,13 +379,15 @@ class LedSharePartition:
             self._leader.touched(self)
 
     def check(self) -> None:
-        """Write the state again, to find out whether an administrator has reset or deleted it. If
-        so, the share partition closes."""
+        """Find out whether an administrator has reset or deleted this share partition's state, by
+        writing the state again. If so, the share coordinator refuses the write, and the share
+        partition closes."""
         self._save(None)
 
     def rest(self) -> None:
-        """Close the share partition once its state and dead letters are written, unless a member
-        uses it again first."""
+        """Close the share partition as soon as its state and dead letters are written, because
+        its group has no members on this broker. If a member uses it again before that, it stays
+        open."""
         self.rests = True
         if not self._writing and not self.failed and not self._deciding:
             if self.partition is not None and self.closed is None:
@@ -437,8 +461,9 @@ class LedSharePartition:
         return NOTHING
 
     def _wait(self, blocked: WouldBlock) -> None:
-        """Start the read from the disk, which wakes waiting fetches when it ends. Raise KafkaError
-        if the previous read has failed."""
+        """Start the background read of records that a fetch did not find in memory, and wake the
+        waiting fetches when it ends. Raise KafkaError if the previous read from the disk has
+        failed."""
         failure, self._read_failed = self._read_failed, None
         if failure is not None:
             raise read_error(failure)
@@ -491,10 +516,12 @@ class LedSharePartition:
                 self._leader.touched(self)
 
     def _ended(self, partition: SharePartition, done: Done | None) -> None:
-        """Make the outcome of ended deliveries durable, then call `done`.
+        """Save the state after deliveries have ended (by acknowledgement, lock timeout or a
+        member's departure), and call `done` when it is durable.
 
-        If records were rejected or have used up their deliveries, this write first waits for
-        up-to-date settings. Later acknowledgements do not wait behind it.
+        If records were rejected or have used up their deliveries, this write first waits until the
+        group's settings are up to date, since those decide what happens to the records. Later
+        acknowledgements do not wait behind it.
         """
         undecided, ticket = partition.take_undecided(), object()
 
@@ -528,8 +555,8 @@ class ShareLeader:
         catch_up: CatchUp,
         write_dead_letters: Callable[[LedSharePartition], None],
     ) -> None:
-        """`exists` is `ShareGroupExistence.ask`, and `rules` returns a group's settings by its
-        id."""
+        """`exists` asks a group's coordinator whether that share group exists
+        (`ShareGroupExistence.ask`). `rules` returns a share group's settings by its id."""
         self.reactor = reactor
         self.exists = exists
         self.states = states
@@ -539,8 +566,8 @@ class ShareLeader:
         self.traffic = GroupTraffic()
         self.resting = RestingWindows()
         self._doubted: set[str] = set()
-        """`forget_deleted_groups` is waiting for the coordinators to say whether these groups still
-        exist."""
+        """`forget_deleted_groups` has asked the group coordinators whether these share groups still
+        exist, and has no response yet."""
         self.ranges = 0
         self._ranges_of: dict[LedSharePartition, int] = {}
         self._of_group: dict[str, dict[LedSharePartition, None]] = {}
@@ -558,8 +585,8 @@ class ShareLeader:
 
     @property
     def is_full(self) -> bool:
-        """Return whether all groups together track so many ranges of offsets that no window of
-        records may grow."""
+        """Return whether the share groups on this broker have reached their common memory limit,
+        RANGES_MAX ranges of offsets. Members then get only records that are already in flight."""
         return self.ranges > RANGES_MAX
 
     @property
@@ -614,14 +641,15 @@ class ShareLeader:
         led.close(ErrorCode.NOT_LEADER_OR_FOLLOWER if error in _EXCLUDED else error)
 
     def rest(self, group_id: str) -> None:
-        """Close the share partitions of a group that has no members here, once their state is
-        written. An administrator may then change that state."""
+        """Close all of a group's share partitions on this broker, each as soon as its state and
+        dead letters are written. The caller has found that no member of the group fetches from this
+        broker any more. An administrator may then change the stored state."""
         for led in list(self._of_group.get(group_id, ())):
             led.rest()
 
     def forget_deleted_groups(self) -> None:
-        """Ask the coordinators about the groups that have only counters here, and drop the counters
-        of those that no longer exist."""
+        """Drop the metrics of share groups that were deleted. For each group that has metrics but
+        no open share partition on this broker, its coordinator is asked whether it still exists."""
         for group_id in sorted(self.traffic.groups.keys() - self._of_group.keys() - self._doubted):
             self._doubted.add(group_id)
             self.exists(group_id, partial(self._forget_if_deleted, group_id))
@@ -641,8 +669,9 @@ class ShareLeader:
                 self.drop(led, ErrorCode.NOT_LEADER_OR_FOLLOWER)
 
     def touched(self, led: LedSharePartition) -> None:
-        """Update a share partition's timer and the broker's count of ranges, after its locks or
-        pauses have changed."""
+        """Reschedule a share partition's timer for its next lock or backoff expiry, and update the
+        broker's count of tracked offset ranges. Call this after the state of its records has
+        changed."""
         if led.partition is not None and led.closed is None:
             self._timers.set(led, led.partition.deadline)
             self.ranges += len(led.partition) - self._ranges_of.get(led, 0)

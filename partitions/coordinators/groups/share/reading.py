@@ -1,7 +1,8 @@
-"""Reads a partition for a share group, and finds out which of the offsets have a record.
+"""Reads a partition's log for a share group, and finds out which offsets still hold a record.
 
-A batch's header shows that, unless compaction has removed some of its records: only such a batch is
-decoded. Members are not given offsets without a record, because not all clients acknowledge those.
+Members must not acquire offsets whose record compaction has removed, because not all clients
+acknowledge those. A batch's header shows whether it has lost any records, and only a batch that has
+is decoded.
 """
 
 from __future__ import annotations
@@ -18,24 +19,27 @@ from partitions.records.record import invalid, read_varint
 from partitions.replicas.interface import Replica
 
 RECORDS_MAX = 100_000
-"""A batch with more records is not decoded; compacted topics have the same limit. Members get all
-offsets of such a batch, and must acknowledge its gaps."""
+"""A compacted batch with more records than this is not decoded to find the offsets whose records
+were removed. Members then acquire all its offsets, and must acknowledge the empty ones as gaps.
+Compacted topics have the same limit on records per batch."""
 DECODED_BYTES = 1024 * 1024
-"""One read stops decoding batches after this many bytes, because it runs on the event loop."""
+"""One fetch decompresses about this many bytes at most to find the offsets that compaction has
+emptied, because that work blocks the event loop."""
 
 Batch = tuple[BatchHeader, memoryview, bool]
 """This is a batch's header, its bytes, and whether consumers may see it (see `with_visibility`)."""
 
 
 class ShareDemand(NamedTuple):
-    """These are the limits of what a member's ShareFetch may acquire from one partition."""
+    """This says how much a member's ShareFetch request may take from one partition, in bytes and in
+    records."""
 
     max_bytes: int
     records: int
     exactly: bool = False
     """If true, the member gets no more than `records`, even if that splits a batch."""
     at_least_one: bool = True
-    """The first batch may be larger than `max_bytes`."""
+    """If true, the first batch is returned even if it is larger than `max_bytes`."""
     if_isolated: IfIsolated = IfIsolated.STOP
 
 
@@ -54,10 +58,11 @@ class ShareReader:
         self._decoded_bytes = 0
 
     def read(self, offset: int, end: int, wanted: ShareDemand, committed: bool) -> list[Batch]:
-        """Read batches from `offset`, about enough for the records that the member wants. Raise
-        WouldBlock if they are not in memory.
+        """Read batches between `offset` and `end`, about enough for the number of records in
+        `wanted`. Raise WouldBlock if they must be read from the disk first.
 
-        `max_bytes` alone would be far too much: clients that want 500 records allow 50 MiB.
+        The size of the read is estimated from the average record size, because the request's byte
+        limit is usually far too high: clients that want 500 records allow 50 MiB.
         """
         size = min(wanted.max_bytes, 2 * wanted.records * self._record_bytes)
         with self._replica.nowait():
@@ -72,10 +77,11 @@ class ShareReader:
     def locate(
         self, offset: int, batches: Sequence[Batch], wanted: ShareDemand, locks: int
     ) -> ShareRead:
-        """Find which offsets in `batches` have a record for members, from `offset` on.
+        """Return which offsets in `batches`, from `offset` on, hold a record that members may get,
+        as opposed to transaction markers, aborted records and offsets emptied by compaction.
 
-        The result ends early if going on would decode more than the member can acquire. `locks` is
-        the group's limit of records in flight.
+        Compacted batches must be decoded for this, so the result may end early, once it covers as
+        many records as the member can acquire. `locks` is the group's limit of records in flight.
         """
         spans: list[tuple[int, int]] = []
         gaps: list[tuple[int, int]] = []

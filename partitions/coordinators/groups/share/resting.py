@@ -1,9 +1,12 @@
-"""Keeps a share group's backoff pauses and isolation marks in memory while it has no members.
+"""Caches a share partition's in-memory state on its leader while the share group has no members.
 
-Neither is part of the durable state, so the leader keeps the whole *window* (`SharePartition`).
-Otherwise the pauses would restart with each new member, and workers that connect for less than a
-pause would never get the record. Nor would a record that crashes a group's only worker ever get its
-isolated delivery.
+Two things are not stored at the share coordinator, and would be lost if the `SharePartition` were
+dropped and loaded again:
+
+- The time at which each failed record's redelivery backoff ends. The backoff would restart with
+  each new member, so workers that connect only briefly would never get the record.
+- Which records are suspected of crashing workers, and must be delivered alone (`isolation`). A
+  record that crashes a group's only worker would never get that delivery.
 """
 
 from __future__ import annotations
@@ -16,11 +19,12 @@ from partitions.coordinators.groups.share.state_records import ShareKey
 from raftlog.only_reads import only_reads
 
 RESTING_MAX = 1000
-"""A broker keeps at most this many share partitions without members. The oldest one is evicted, and
-its pauses restart."""
+"""A broker caches at most this many share partitions whose groups have no members. Beyond that the
+oldest is evicted, so that the redelivery backoffs of its records start again when it is next
+loaded."""
 RESTING_RANGES_MAX = 200_000
-"""The kept share partitions may have this many ranges of offsets in total, before the oldest one is
-evicted."""
+"""The cached share partitions of groups without members may together track this many ranges of
+offsets, which bounds their memory. Beyond that the oldest share partition is evicted."""
 
 
 class _Resting(NamedTuple):
@@ -30,7 +34,8 @@ class _Resting(NamedTuple):
 
 class RestingWindows:
     """This is one broker's bounded cache of share partitions whose group has no members at the
-    moment."""
+    moment. It preserves state that exists only in memory, such as redelivery backoffs, until a
+    member returns."""
 
     def __init__(self) -> None:
         self._kept: dict[ShareKey, _Resting] = {}
@@ -45,8 +50,12 @@ class RestingWindows:
         return self._kept[key].window if key in self._kept else None
 
     def keep(self, key: ShareKey, epoch: int, window: SharePartition) -> None:
-        """Cache a share partition whose state is written, if it has backoff pauses or isolation
-        marks that loading it again would lose."""
+        """Cache the share partition `window`, whose group has no members left and whose durable
+        state is written. `epoch` is the current leader epoch.
+
+        It is cached only if loading it again would lose something: redelivery backoffs, or the
+        marks on records that must be delivered alone.
+        """
         if not (window.limits.backoff.first_us and window.redelivered) and not window.has_isolated:
             return
         self._kept[key] = _Resting(epoch, window)
@@ -63,6 +72,7 @@ class RestingWindows:
         return kept.window
 
     def forget(self, topic_id: bytes, partition: int) -> None:
-        """Drop all groups' cached state for a partition whose leadership has changed."""
+        """Drop the cached share partitions of all groups for this topic partition, because its
+        leadership has changed."""
         for key in [x for x in self._kept if x.partition == partition and x.topic_id == topic_id]:
             del self._kept[key]

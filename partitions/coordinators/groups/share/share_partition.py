@@ -80,8 +80,9 @@ class AcknowledgeType(IntEnum):
 
 
 class IfIsolated(Enum):
-    """This says what a fetch does at a record that must be delivered alone: take it, stop before
-    it, or skip it."""
+    """This says what a fetch does when it reaches an isolated record: take it, stop before it, or
+    skip it. An isolated record is suspected of crashing consumers, so it may go only to a member
+    that holds no other record."""
 
     TAKE = auto()
     STOP = auto()
@@ -105,8 +106,8 @@ class ShareLimits(NamedTuple):
 
 
 class StateBatch(NamedTuple):
-    """This is a range of offsets, `last` included, with the same durable state and delivery
-    count."""
+    """This is the stored delivery state and delivery count of the consecutive offsets from `first`
+    to `last`, inclusive."""
 
     first: int
     last: int
@@ -115,15 +116,20 @@ class StateBatch(NamedTuple):
 
 
 class DurableState(NamedTuple):
-    """This is the part of a share partition that survives a change of leader. Offsets before
-    `start` are done, and later ones in no batch have no counted delivery."""
+    """This is the part of a share partition's state that the share coordinator stores, and that so
+    survives a change of leader.
+
+    The group has finished all offsets before `start`. `batches` has the state and delivery count of
+    later ones. An offset that they omit is available, with a delivery count of 0.
+    """
 
     start: int
     batches: tuple[StateBatch, ...] = ()
 
     def updated(self, changes: DurableState) -> DurableState:
-        """Return this state with an incremental update from `SharePartition.take_changes` applied
-        to it."""
+        """Return this state with the incremental update `changes` applied. The update has the new
+        start offset and the ranges of offsets whose state has changed (see
+        `SharePartition.take_changes`)."""
         batches = list(self.batches)
         # Batches that are available and were never delivered are not stored. So overwriting all
         # offsets before the new start with such a batch removes them.
@@ -144,8 +150,8 @@ class DurableState(NamedTuple):
 
 
 class Acknowledgement(NamedTuple):
-    """A member acknowledges the offsets from `first` to `last`, with either one type for all of
-    them or one type for each."""
+    """This is a member's acknowledgement of the offsets from `first` to `last`. `types` has either
+    one AcknowledgeType (such as ACCEPT or REJECT) for all offsets, or one for each."""
 
     first: int
     last: int
@@ -153,8 +159,8 @@ class Acknowledgement(NamedTuple):
 
 
 class ShareRead(NamedTuple):
-    """This describes one read of the log, from `offset` up to but excluding `end`: which offsets
-    have records for members."""
+    """This says which offsets hold a deliverable record, in the part of the log that one fetch has
+    read: from `offset` up to but excluding `end`."""
 
     offset: int
     end: int
@@ -202,27 +208,30 @@ class _Range(NamedTuple):
     state: RecordState
     deliveries: int = 0
     member: str = ""
-    """This member holds the records' lock. Acquired records without a member wait for `decide`."""
+    """This is the id of the member that holds the records' acquisition lock, or empty. Records that
+    are ACQUIRED without a member were rejected or have used up their deliveries, and wait for
+    `SharePartition.decide` to say what happens to them."""
     until_us: int = 0
     """For acquired records, the lock expires at this time. For available records, the backoff pause
     ends then; 0 means no pause."""
     rejected: bool = False
     isolated: bool = False
-    """The records' current or next delivery must be the only one that its member holds."""
+    """This is true if the records are suspected of crashing consumers. Each is then delivered
+    alone, to a member that holds no other record."""
     renewed: bool = False
 
 
 _Part = tuple[int, int, Callable[[_Range], _Range]]
-"""This is a range of offsets (first, last), with the function that gives its records their new
-state."""
+"""This describes a state change as (first offset, last offset, function). The function takes the
+old state of those records, and returns the new one."""
 _TYPES = frozenset(AcknowledgeType)
 _FIRST = attrgetter("first")
 _Records = TypeVar("_Records", _Range, StateBatch)
 
 
 class _Index:
-    """This indexes a share partition's ranges by their state, so that no request visits all of
-    them."""
+    """This indexes a share partition's ranges of offsets by delivery state (available, locked, and
+    so on), so that no request has to scan all ranges."""
 
     def __init__(self) -> None:
         self.records = dict.fromkeys(RecordState, 0)
@@ -230,10 +239,12 @@ class _Index:
         self.locked: list[_Range] = []
         self.archiving: list[_Range] = []
         self.deadlines: list[tuple[int, _Range]] = []
-        """This has the times at which locks and pauses expire, with their ranges. Like the three
-        lists above, it is sorted."""
+        """This sorted list has a (time, range of offsets) pair for every acquisition lock and
+        redelivery backoff that will expire. The lists `ready`, `locked` and `archiving` are sorted
+        too."""
         self.isolating: set[str] = set()
-        """These members hold a record that was delivered in isolation. No member holds two."""
+        """These are the ids of the members that hold an isolated record: one that is suspected of
+        crashing consumers, and so was delivered alone. No member holds two."""
 
     def add(self, each: _Range) -> None:
         self.records[each.state] += each.last + 1 - each.first
@@ -261,7 +272,8 @@ class _Index:
         return self.locked if each.member else None
 
     def due(self, now_us: int) -> list[_Range]:
-        """Return the ranges whose lock or pause is over, in the order of their offsets."""
+        """Return the ranges of offsets whose acquisition lock or redelivery backoff has expired, in
+        offset order."""
         count = bisect_right(self.deadlines, now_us, key=itemgetter(0))
         return sorted([each for _, each in self.deadlines[:count]])
 
@@ -286,7 +298,8 @@ class SharePartition:
         self.start = self.end = durable.start
         self._log_start = 0
         self._ranges: list[_Range] = []
-        """The sorted ranges cover all offsets from `start` up to `end`, without gaps."""
+        """Each entry is the delivery state of some consecutive offsets. The entries are sorted, and
+        cover all offsets from `start` up to `end` without gaps."""
         self._index = _Index()
         self._unwritten: set[tuple[int, int]] = set()
         """These (first, last) ranges of offsets have changed since the last `take_changes`."""
@@ -298,8 +311,8 @@ class SharePartition:
         self._advance()
 
     def _loaded(self, now_us: int, records: _Range) -> _Range:
-        """Convert a stored range to its state in memory. A backoff pause restarts, because its end
-        was not stored."""
+        """Convert the stored state of a range of offsets to its state in memory. Records that have
+        had a failed delivery begin their redelivery backoff anew, because its end is not stored."""
         if records.state.is_done:
             return _archived(records)
         has_failed = records.state is RecordState.AVAILABLE and records.deliveries > 0
@@ -307,13 +320,14 @@ class SharePartition:
 
     @only_reads
     def __len__(self) -> int:
-        """Return the number of ranges, which determines how much memory the share partition
-        takes."""
+        """Return the number of ranges (consecutive offsets with the same delivery state), which
+        determines how much memory the share partition takes."""
         return len(self._ranges)
 
     def durable(self) -> DurableState:
-        """Return the whole state for a snapshot. Acquired records appear as available, without
-        their current delivery."""
+        """Return the whole state in the form that the share coordinator stores. Locks are not
+        stored, so acquired records appear as available, with a delivery count that excludes the
+        current delivery."""
         batches = filter(_is_stored, map(_durable, self._ranges))
         return DurableState(self.start, tuple(_merged(batches)))
 
@@ -330,7 +344,8 @@ class SharePartition:
 
     @property
     def done(self) -> int:
-        """Return the number of offsets that are done, but behind an earlier offset that is not."""
+        """Return the number of offsets after the group's start offset that are already finished.
+        The start offset cannot pass them yet, because an earlier record is unfinished."""
         return self._index.records[RecordState.ARCHIVED]
 
     @property
@@ -388,19 +403,19 @@ class SharePartition:
 
     @property
     def next_is_isolated(self) -> bool:
-        """Return whether the first available record must be delivered alone, to a member that holds
-        no other."""
+        """Return whether the first available record is isolated: it is suspected of crashing
+        consumers, and so may go only to a member that holds no other record."""
         return bool(self._index.ready) and self._index.ready[0].isolated
 
     @property
     def has_isolated(self) -> bool:
-        """Return whether any record is marked to be delivered alone. That mark is not part of the
-        durable state."""
+        """Return whether any record is marked as isolated, which means that it is suspected of
+        crashing consumers and must be delivered alone. That mark is kept only in memory."""
         return any(each.isolated for each in self._ranges)
 
     def isolates(self, member: str) -> bool:
-        """Return whether the member holds a record that was delivered in isolation, so that it may
-        get no other."""
+        """Return whether the member holds an isolated record (one that is suspected of crashing
+        consumers, and so was delivered alone). Such a member may get no other record."""
         return member in self._index.isolating
 
     def renewals_of(self, member: str) -> list[bool]:
@@ -442,8 +457,9 @@ class SharePartition:
         return chosen
 
     def _end_of_space(self, missing: Iterable[tuple[int, int]]) -> int:
-        """Return the offset up to which the window may grow before it reaches the limit of records
-        in flight. The `missing` ranges have no records, and do not count."""
+        """Return the offset up to which new records can be put in flight without exceeding
+        share.partition.max.record.locks. The `missing` ranges of offsets have no records, and do
+        not count toward that limit."""
         end = self.end + max(0, self.limits.record_locks - self.size)
         for first, last in missing:
             if first > end:
@@ -481,10 +497,11 @@ class SharePartition:
             left -= last + 1 - each.first
 
     def _few(self, records: _Range) -> int:
-        """Return how many of these often-failed records to deliver at once, or 0 for no limit.
+        """Return how many of these records one fetch may deliver, or 0 for no limit.
 
-        One bad record may be why all of them failed. So they are delivered in ever smaller parts,
-        and the last time one by one. For a range of 100 records and a limit of 5 deliveries:
+        Records that have often failed together may all be failing because of one bad record. So
+        they are delivered in ever smaller parts, and the last time one by one. For a range of 100
+        records and a limit of 5 deliveries:
 
             failed deliveries   0 to 2   3    4
             delivered at once   100      50   1
@@ -544,8 +561,9 @@ class SharePartition:
             )
 
     def _returned(self, now_us: int, records: _Range) -> _Range:
-        """Make released records available again, or leave them for `decide` if this was their last
-        delivery."""
+        """Return the new state of records that a member has released. They become available again,
+        unless they have used up their deliveries: then `decide` will later discard them or make
+        them dead letters."""
         if records.deliveries >= self.limits.deliveries:
             return self._leave_undecided(records)
         return self._pausing(now_us, records._replace(isolated=False))
@@ -553,14 +571,15 @@ class SharePartition:
     def _lost(self, now_us: int, records: _Range) -> _Range:
         """Return the new state of records whose member has left or let their lock expire.
 
-        Any of the member's records may be the cause. So with a dead-letter topic, a record fails
-        for good this way only after it was delivered alone:
+        Without a dead-letter topic they are treated as released. With one, a record must not become
+        a dead letter because another record crashed the member. So its last delivery is *isolated*:
+        it goes to a member that holds no other record.
 
             deliveries left  was isolated  result
             2 or more        either        available again
             1                either        available, and its last delivery is isolated
-            0                no            not counted, and repeated in isolation
-            0                yes           left for `decide`
+            0                no            this delivery is repeated in isolation, and not counted
+            0                yes           failed; `decide` will make it a dead letter
         """
         left = self.limits.deliveries - records.deliveries
         if not self.limits.dead_letters or left > 1 or (left < 1 and records.isolated):
@@ -581,16 +600,20 @@ class SharePartition:
         return _Range(*records[:4], rejected=rejected)
 
     def take_undecided(self) -> list[tuple[int, int]]:
-        """Return the (first, last) ranges that were rejected or used up their deliveries since the
-        last call. The caller must pass them to `decide`."""
+        """Return the (first, last) ranges of the records that were rejected or have used up their
+        deliveries since the last call. These records stay blocked until the caller passes the
+        ranges to `decide`, which applies the group's settings to them."""
         found, self._undecided = self._undecided, []
         return sorted(found)
 
     def decide(self, undecided: Iterable[tuple[int, int]], now_us: int) -> None:
-        """Settle the ranges from `take_undecided`: archive them, queue their dead letters, or make
-        them available if the delivery limit was raised.
+        """Decide what happens to records that were rejected or have used up their deliveries.
+        `undecided` has their offsets, from `take_undecided`.
 
-        `limits` must include every change of settings made before `take_undecided` was called.
+        They are queued for the dead-letter topic if the group has one, and otherwise marked as
+        done. Records that were not rejected become available again instead if the delivery limit
+        has been raised. `self.limits` must include every change of settings made before
+        `take_undecided` was called.
         """
         self._change([(first, last, partial(self._decided, now_us)) for first, last in undecided])
         self._advance()
@@ -611,14 +634,15 @@ class SharePartition:
         return _failed_of(self._index.archiving)
 
     def still_failed(self, before: Iterable[FailedRecords]) -> list[FailedRecords]:
-        """Return those records in `before`, an earlier value of `failed`, that still need their
-        dead letters."""
+        """Return those of the failed records in `before` that still have to be written to the
+        dead-letter topic. `before` is an earlier result of the property `failed`."""
         return [
             found for each in before for found in _failed_of(self._between(each.first, each.last))
         ]
 
     def archive(self, failed: Iterable[FailedRecords], end: int) -> None:
-        """Archive the `failed` records before offset `end`, whose dead letters are durable now."""
+        """Mark the `failed` records before offset `end` as done, after the caller has written them
+        durably to the dead-letter topic."""
         self._change(
             [
                 (each.first, min(each.last, end - 1), _archived)
@@ -662,10 +686,11 @@ class SharePartition:
         return bool(over)
 
     def adopt(self, limits: ShareLimits, now_us: int) -> bool:
-        """Switch to new settings, and return whether a backoff pause may have become shorter.
+        """Switch to the group's new settings `limits`, and return whether a waiting record may now
+        become available earlier.
 
-        If the backoff has changed, no record keeps pausing for longer than it would if it failed
-        now.
+        If the redelivery backoff has changed, records that are waiting it out wait no longer than
+        they would if their delivery failed now.
         """
         before, self.limits = self.limits, limits
         if limits.backoff == before.backoff:
@@ -685,8 +710,8 @@ class SharePartition:
         return self._index.deadlines[0][0] if self._index.deadlines else None
 
     def trim(self, log_start: int) -> int:
-        """Archive everything before `log_start`, which the log has deleted. Return how many of
-        those offsets were not done yet."""
+        """Mark all offsets before `log_start` as done, because the log has deleted them. Return how
+        many of them the group had not finished."""
         self._log_start = log_start
         if log_start <= self.start:
             return 0
@@ -731,8 +756,11 @@ class SharePartition:
         return [each for each in cut if each.first <= each.last]
 
     def _change(self, parts: Sequence[_Part]) -> None:
-        """Apply each part's function to its offsets, and merge equal neighbours. The parts must be
-        sorted; offsets outside the window are ignored."""
+        """Change the delivery state of records, and then merge adjacent ranges with equal states.
+
+        Each of `parts` is (first offset, last offset, function from the old state to the new one).
+        The parts must be sorted. Offsets outside `self.start` to `self.end` are ignored.
+        """
         if not parts:
             return
         low, high = self._span(parts[0][0], parts[-1][1])
@@ -762,8 +790,9 @@ def _is_stored(batch: StateBatch) -> bool:
 
 
 def _changed(ranges: Iterable[_Range], parts: Iterable[_Part]) -> Iterator[_Range]:
-    """Yield the ranges, split where a part begins or ends, with each part's function applied to its
-    offsets."""
+    """Yield `ranges` with the state changes in `parts` applied. Each part is (first offset, last
+    offset, function from the old state to the new one). A range that a part covers only partly is
+    split."""
     following = iter(parts)
     part = next(following, None)
     for each in ranges:
@@ -784,7 +813,7 @@ def _changed(ranges: Iterable[_Range], parts: Iterable[_Part]) -> Iterator[_Rang
 
 
 def _merged(ranges: Iterable[_Records]) -> list[_Records]:
-    """Join neighbours with the same state."""
+    """Merge adjacent ranges of offsets that have the same delivery state."""
     found: list[_Records] = []
     for each in ranges:
         if found and found[-1][2:] == each[2:] and found[-1].last + 1 == each.first:
@@ -831,8 +860,8 @@ def _end_of_batch(batches: Sequence[tuple[int, int]], offset: int) -> int:
 
 
 def _by_type(each: Acknowledgement) -> Iterator[tuple[int, int, AcknowledgeType]]:
-    """Split an acknowledgement into runs of offsets with the same type. Raise KafkaError with
-    INVALID_REQUEST if it is malformed."""
+    """Split an acknowledgement into (first, last, type) ranges of consecutive offsets with the same
+    acknowledge type. Raise KafkaError with INVALID_REQUEST if it is malformed."""
     first, last, types = each
     if not _TYPES.issuperset(types):
         raise KafkaError(ErrorCode.INVALID_REQUEST, f"unknown types of acknowledgement: {types}")

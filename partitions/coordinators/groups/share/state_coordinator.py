@@ -41,8 +41,9 @@ OnSnapshot = Callable[[ErrorCode, ShareSnapshot | None], None]
 
 
 class ShareStateCoordinator(PartitionCoordinator):
-    """This stores the share partitions' states that belong to one partition of
-    `__share_group_state`."""
+    """This is the share coordinator for one partition of `__share_group_state`. It stores the
+    delivery state of every share partition (one share group in one topic partition) whose key
+    hashes to that partition."""
 
     def __init__(
         self,
@@ -53,19 +54,30 @@ class ShareStateCoordinator(PartitionCoordinator):
         remind: Callable[[ShareKey], None],
         present_epoch: Callable[[ShareKey], int],
     ) -> None:
-        """`know_topics` calls back with the ids of all topics, but only if the metadata is known to
-        be current. `remind` tells a partition's leader that it has dead letters to write.
-        `present_epoch` is `Rewinds.present_epoch` for a key's partition."""
+        """The coordinator depends on these callbacks:
+
+        - `know_topics` calls back with the ids of all topics, but only if the metadata is known to
+          be current.
+        - `remind` tells a topic partition's leader that a share group has dead letters to write
+          there.
+        - `present_epoch` returns a topic partition's leader epoch if a forced recovery or a restore
+          from backup has ever truncated its log, and otherwise 0 (`Rewinds.present_epoch`).
+        """
         self.committed: dict[ShareKey, ShareSnapshot] = {}
         """This has the committed state of each share partition, with its updates merged in."""
         self._of_group: dict[str, dict[ShareKey, ShareSnapshot]] = {}
-        """This has the entries of `committed` by group id."""
+        """This indexes the committed states of share partitions (`committed`) by group id."""
         self._pending: dict[ShareKey, ShareSnapshot | None] = {}
-        """This has each key's latest uncommitted value. Fencing uses these values too: even if such
-        a write is lost, the newer leader that caused it exists."""
+        """This maps each share partition to its latest state that is written but not committed yet
+        (None for a deletion).
+
+        Epochs are checked against these states too. That is safe even if such a write is lost,
+        because the newer partition leader that sent it exists all the same.
+        """
         self._updates: dict[ShareKey, dict[int, ShareSnapshot]] = {}
-        """This has the committed incremental updates that no snapshot has deleted yet, by key and
-        slot."""
+        """This maps each share partition to the incremental updates that the log has for it since
+        its last full snapshot. They are keyed by slot, a number that gives each update its own
+        record key."""
         self._live_bytes = 0
         self._know_topics = know_topics
         self._remind = remind
@@ -106,7 +118,8 @@ class ShareStateCoordinator(PartitionCoordinator):
             self._apply(StateChange(key, known.updated(update)))
 
     def _restore(self) -> Iterator[None]:
-        """Merge the loaded updates into their snapshots in epoch order, because the loader supplies
+        """After the log is loaded, apply each share partition's incremental updates to its
+        snapshot. The updates are sorted by snapshot epoch first, because the loader supplies
         records in any order."""
         for key, slots in self._updates.items():
             ordered = sorted(slots.values(), key=lambda update: update.snapshot_epoch)
@@ -120,13 +133,13 @@ class ShareStateCoordinator(PartitionCoordinator):
         return UpdateKey(*key, next(slot for slot in count(len(slots)) if slot not in slots))
 
     def _replacement(self, key: ShareKey, value: ShareSnapshot | None) -> list[StateChange]:
-        """Return the records that write a full snapshot (or a tombstone), and delete the key's
-        updates.
+        """Return the log records that replace a share partition's stored state: a full snapshot (or
+        a tombstone if `value` is None), and a tombstone for each of its incremental updates.
 
-        A failover may keep only the first of these records, so their order matters. If a state
-        exists, the snapshot comes first, so that the old state never lacks its updates. If none
-        exists, the deletions come first, so that a new state never inherits the updates of a
-        deleted one.
+        After a failover the log may have only a prefix of these records, so their order matters. If
+        a state exists, the snapshot comes first, so that the old snapshot is never left without its
+        updates. If none exists, the updates' tombstones come first, so that a new state never
+        inherits the updates of a deleted one.
         """
         outdated = [UpdateKey(*key, slot) for slot in self._updates.get(key, ())]
         if self._appender.is_pending(newest := self._free_slot(key)):
@@ -155,8 +168,11 @@ class ShareStateCoordinator(PartitionCoordinator):
         done: Done,
         update: ShareSnapshot | None = None,
     ) -> None:
-        """Write `value` as the key's state, or delete the state with None. If `update` is given and
-        no write of the key is pending, only that increment is appended."""
+        """Store `value` as a share partition's state, or delete the state if it is None.
+
+        `update` is the difference from the previous state, if known. Then only that difference is
+        appended to the log, unless another write for this share partition is still uncommitted.
+        """
         if state_records.size_of(StateChange(key, value)) > self._replica.max_message_bytes:
             self._reactor.call_soon(lambda: done(ErrorCode.MESSAGE_TOO_LARGE))
             return
@@ -193,8 +209,12 @@ class ShareStateCoordinator(PartitionCoordinator):
     # --- requests
 
     def look(self, key: ShareKey, done: OnSnapshot) -> None:
-        """Call `done` with the committed state, or None, without fencing anybody. If a leader's
-        read would be refused for lack of space, report that error."""
+        """Call `done` with a share partition's committed state, or None if it has none. Unlike
+        `read`, this stores no leader epoch, and so fences no partition leader.
+
+        The error is POLICY_VIOLATION if there is no state and this coordinator is too full to
+        create one.
+        """
 
         def confirmed(error: ErrorCode) -> None:
             known = None if error else self.committed.get(key)
@@ -210,12 +230,13 @@ class ShareStateCoordinator(PartitionCoordinator):
         done: OnSnapshot,
         histories: Sequence[LogHistory] = (),
     ) -> None:
-        """Call `done` with the state for the partition's leader, after `leader_epoch` is committed
-        with it, which fences earlier leaders.
+        """Give a partition's new leader the share partition's state. `leader_epoch` is first
+        committed with the state, which fences earlier leaders, and then `done` is called.
 
-        The same write removes offsets that a rewind of the partition (`histories`) has discarded.
-        That cannot wait, because only the stored epoch, which is overwritten here, shows whether
-        the state is from before the rewind.
+        If a forced recovery or a restore from backup has truncated the partition's log (`histories`
+        says where), the same write removes the lost offsets from the state. That cannot be done
+        later: only the old leader epoch, which is overwritten here, shows whether the state
+        predates the truncation.
         """
         known = self.get(key)
         if known is None and self.is_full:
@@ -279,8 +300,9 @@ class ShareStateCoordinator(PartitionCoordinator):
     # --- expiry
 
     def expire(self) -> None:
-        """Delete the states of deleted topics and any orphaned updates, and remind partition
-        leaders of dead letters that they still have to write."""
+        """Do the periodic cleanup: delete the share states of deleted topics, and incremental
+        updates whose snapshot no longer exists. Also remind partition leaders of failed records
+        that they still have to write to a dead-letter topic."""
         for key in [each for each in self._updates if self.get(each) is None]:
             self._write(key, None, lambda error: None)
         keys = list(self.committed)  # later ones may be of topics that are not in the answer

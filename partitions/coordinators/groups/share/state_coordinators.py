@@ -1,24 +1,27 @@
 """Manages the share coordinators of one broker, and calls those of other brokers.
 
+Brokers send share coordinators these internal RPCs, shown with their arguments:
+
     read_share_state    [group, topic id, partition, leader epoch]
-    read_rewound_state  [group, topic id, partition, leader epoch, the partition's histories]
+    read_rewound_state  [group, topic id, partition, leader epoch, truncation points]
     show_share_state    [group, topic id, partition]
     write_share_state   [group, topic id, partition, state]
     update_share_state  [group, topic id, partition, changes of the state]
     begin_share_group   [group, topic id, partition, offset]
     delete_share_state  [group, topic id, partition]
 
-These calls return [error, state]. Only the first three have a state, encoded like the log's
-records.
+All return [error, state], but only the first three fill in the state, encoded like the log's
+records. `read_rewound_state` is the read for a partition whose log a forced recovery or a restore
+from backup has truncated.
 
     list_share_states   [group]  ->  [error, [[topic id, partition, progress], ...]]
 
-Every broker lists the states that its own coordinators keep.
+With this call, each broker lists the group's states that its own coordinators keep.
 
     write_missing_dead_letters  [group, topic id, partition]
 
-The coordinator sends this reminder to the partition's leader, because a new leader does not load a
-group that has no members.
+A coordinator sends this reminder to the partition's leader if failed records still wait for the
+dead-letter topic. It is needed because a new leader does not load a group that has no members.
 """
 
 from __future__ import annotations
@@ -210,8 +213,13 @@ class ShareStates:
     def read(
         self, key: ShareKey, leader_epoch: int, histories: Sequence[LogHistory], done: OnSnapshot
     ) -> None:
-        """Call `ShareStateCoordinator.read` on the key's coordinator. A coordinator of an earlier
-        release does not correct the state for rewinds."""
+        """Read a share partition's state from its share coordinator, and thereby fence earlier
+        leaders of the partition (see `ShareStateCoordinator.read`).
+
+        `histories` says where a forced recovery or a restore from backup has truncated the
+        partition's log, so that the coordinator drops the lost offsets. A coordinator that runs an
+        earlier release does not do that.
+        """
         plain = partial(self._ask, "read_share_state", key, [leader_epoch], done)
         if is_later_history(leader_epoch, than=0):
             arguments = [leader_epoch, [list(each) for each in histories]]

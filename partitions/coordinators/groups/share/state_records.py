@@ -1,10 +1,13 @@
 """Encodes the records of `__share_group_state`, in Kafka's schemas so that Kafka's tools can read
 them.
 
-A ShareSnapshot has a share partition's whole state. A small change of a large state is written as
-an update: a value of the same form, with only the batches that have changed. Kafka's ShareUpdates
-share one key, so their log cannot be compacted. Ours have a record type and numbered keys of their
-own, and the next snapshot deletes them.
+A ShareSnapshot record has a share partition's whole state. A small change of a large state is
+written as an incremental update: a value of the same form, with only the offset ranges that have
+changed.
+
+Kafka's own ShareUpdate records all share one key, so compaction would lose some of them. Updates
+here therefore have their own record type, and each has a key with a different number. They are
+deleted when the next snapshot is written.
 """
 
 from __future__ import annotations
@@ -31,8 +34,9 @@ _UPDATE = (21000).to_bytes(2)
 _SLOT_BYTES = 4
 _BATCH_BYTES = 20
 _DONE_MAX = 2**31 - 1
-"""The stored count of done offsets is capped, because its field has 32 bits and a compacted gap can
-be wider."""
+"""The stored number of finished offsets after a share partition's start offset is capped at this
+value. The field has 32 bits, but compaction can leave a longer stretch of empty offsets, which all
+count as finished."""
 _OVERHEAD_BYTES = 106 + _SLOT_BYTES
 
 
@@ -45,8 +49,9 @@ class ShareKey(NamedTuple):
 
 
 class UpdateKey(NamedTuple):
-    """This is the key of an incremental update to a share partition's snapshot. `slot` keeps the
-    updates apart, so that compaction retains them all."""
+    """This is the record key of an incremental update to a share partition's snapshot. `slot` is a
+    number that differs between the updates of one share partition, so that log compaction keeps
+    them all."""
 
     group_id: str
     topic_id: bytes
@@ -78,12 +83,13 @@ class ShareSnapshot(NamedTuple):
     such field."""
 
     def updated(self, update: ShareSnapshot) -> ShareSnapshot:
-        """Return the whole state after an update."""
+        """Return the snapshot that results from applying the incremental `update` to this one."""
         return update._replace(state=self.state.updated(update.state))
 
     def surviving(self, histories: Sequence[LogHistory]) -> ShareSnapshot:
-        """Return the state without the offsets that the partition lost when a forced recovery or a
-        restore rewound it."""
+        """Return this state without the offsets that no longer exist because a forced recovery or a
+        restore from backup has truncated the partition's log. `histories` says at which leader
+        epochs and offsets that happened."""
         start, batches = self.state
         end = max([start, *[each.last + 1 for each in batches[-1:]]])
         cut = surviving_offset(histories, max(self.leader_epoch, 0), end)

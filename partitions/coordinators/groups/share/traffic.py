@@ -9,7 +9,8 @@ GROUPS_MAX = 1000
 
 
 class ShareTraffic:
-    """This counts one share group's records on this broker. It costs a few additions per
+    """These are the metrics of one share group on this broker: how many records were delivered,
+    acknowledged, timed out, given up or deleted. Updating them costs only a few additions per
     request."""
 
     __slots__ = ("acknowledged", "deleted", "delivered", "given_up", "timed_out")
@@ -25,8 +26,8 @@ class ShareTraffic:
         """This counts the records that are not delivered again because their last allowed delivery
         failed."""
         self.deleted = 0
-        """This counts the offsets that retention or a trim removed before the group had finished
-        them."""
+        """This counts the offsets that retention or DeleteRecords removed from the log before the
+        group had finished them."""
 
 
 class GroupTraffic:
@@ -35,18 +36,18 @@ class GroupTraffic:
     def __init__(self) -> None:
         self.groups: dict[str, ShareTraffic] = {}
         self.others = ShareTraffic()
-        """Groups beyond GROUPS_MAX share these counters, which also keep the acknowledgements of
-        deleted groups."""
+        """These catch-all counters are used for further share groups once GROUPS_MAX groups have
+        their own. The acknowledgement counts of deleted groups are added here too."""
 
     def of(self, group_id: str) -> ShareTraffic:
-        """Return a group's counters, creating them if necessary. Beyond GROUPS_MAX groups, return
-        the shared ones."""
+        """Return a share group's counters, creating them if necessary. If GROUPS_MAX groups have
+        their own already, return the catch-all counters `others`."""
         if group_id not in self.groups and len(self.groups) >= GROUPS_MAX:
             return self.others
         return self.groups.setdefault(group_id, ShareTraffic())
 
     def forget(self, group_id: str) -> None:
-        """Drop a deleted group's counters. Its acknowledgements move to `others`, so that the
-        broker's total does not decrease."""
+        """Drop a deleted share group's counters. Its acknowledgement counts are added to the
+        catch-all counters `others`, so that the broker's total does not decrease."""
         if (gone := self.groups.pop(group_id, None)) is not None:
             self.others.acknowledged.update(gone.acknowledged)

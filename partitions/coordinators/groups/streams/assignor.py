@@ -59,8 +59,9 @@ class _Fair:
         self.most = -(-tasks // members) if members else 0
 
     def got(self, number: int) -> None:
-        """Record that a member now has `number` tasks. If that is its full share, divide the
-        remaining tasks among the other members."""
+        """Record that a member has just been given a task, and now has `number` of them. If it has
+        thereby reached the per-member maximum `most`, recompute that maximum from the remaining
+        tasks and members."""
         if number == self.most and self._members > 1:
             self._tasks -= number
             self._members -= 1
@@ -72,8 +73,8 @@ class _Sharing:
         self.tasks: dict[str, set[Task]] = {worker.member_id: set() for worker in workers}
         self._process_of = {worker.member_id: worker.process_id for worker in workers}
         self._members: dict[str, list[tuple[int, str]]] = defaultdict(list)
-        """Each process has a heap of its members by task count. A count may be outdated until
-        `_least` refreshes it."""
+        """This maps each process id to a heap of (task count, member id) for its members, to find
+        the least loaded one. A count may be too low until `_least` refreshes it."""
         self._task_ids: dict[str, set[TaskId]] = {worker.process_id: set() for worker in workers}
         """This has the tasks assigned to each process so far, in any role."""
         self._before: dict[TaskRole, dict[TaskId, list[str]]] = {

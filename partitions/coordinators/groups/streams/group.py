@@ -61,7 +61,9 @@ class StreamsGroup(AssignedGroup[Instance, StreamsHeartbeat, StreamsAnswer]):
         self.topology = Topology()
         self._plan = InternalTopicsPlan()
         self._planned: tuple[Topology, int] | None = None
-        """`_plan` was computed for this topology and this hash of the topics."""
+        """This is the topology, and the hash of the topics' ids and partition counts, from which
+        the group's tasks and internal topics (`_plan`) were computed. They are computed again when
+        either changes."""
         self._assessed = Assessed()
         self._said: dict[str, Assignment] = {}
         """This has the tasks that each member last reported to own, limited to those that it is
@@ -102,12 +104,14 @@ class StreamsGroup(AssignedGroup[Instance, StreamsHeartbeat, StreamsAnswer]):
     def _check_said(
         self, member: AssignedMember[Instance] | None, request: StreamsHeartbeat
     ) -> None:
-        """Fence a member that is expected to revoke tasks, but will never report doing so.
+        """Raise FENCED_MEMBER_EPOCH for a member that was told to revoke tasks, but will never
+        confirm that.
 
-        Clients report their tasks only when these change. One that is told to revoke a task it
-        never started reports nothing, and the others would wait until it is removed. So it must
-        rejoin, and then reports no tasks. That also applies if only a previous coordinator got the
-        member's last report.
+        Clients report their tasks only when these change. So a member that is told to revoke a task
+        that it never started reports nothing, and the task's next owner would wait until that
+        member times out. Fencing makes the member rejoin, and it then reports that it has no tasks.
+        The same is done if the member's last report went to a previous coordinator, and so is
+        unknown here.
         """
         if request.owned is not None or member is None:
             return
@@ -322,16 +326,18 @@ class Endpoints:
         self._located: tuple[Located, ...] | None = None
 
     def changed(self) -> None:
-        """Invalidate the table and raise its epoch, because an endpoint was added, removed or given
-        other tasks."""
+        """Invalidate the cached table of which application instance serves which partitions, and
+        raise its epoch so that members get it again. Call this when an instance with an endpoint
+        was added, removed or given other tasks."""
         self.epoch += 1
         self._located = None
 
     def located(
         self, members: Iterable[AssignedMember[Instance]], topology: Topology, sizes: dict[str, int]
     ) -> tuple[Located, ...]:
-        """Return the active and standby partitions of each endpoint, merging members that share
-        one. `sizes` has each topic's number of partitions."""
+        """Return, for each endpoint (the host and port at which an application instance serves
+        interactive queries), the partitions of its active and standby tasks. Members with the same
+        endpoint are merged. `sizes` has each topic's number of partitions."""
         if self._located is None:
             found: dict[Endpoint, Located] = {}
             sources = {

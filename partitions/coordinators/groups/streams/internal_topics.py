@@ -24,7 +24,8 @@ SHOWN: Final = 5
 
 
 class InternalTopicsPlan(NamedTuple):
-    """This has a topology's tasks, or the reason why it has none yet. It stays valid until the
+    """This is the result of checking a streams topology against the existing topics: the number of
+    tasks of each subtopology, or why tasks cannot be assigned yet. It stays valid until the
     topology or its topics change."""
 
     tasks: Mapping[str, int] = {}

@@ -37,8 +37,9 @@ them from 1."""
 
 
 class Assessed(NamedTuple):
-    """These are the topology and assignor settings for which a streams group's current epoch began.
-    A change of either begins a new epoch."""
+    """This records the topology epoch and the assignor settings with which a streams group's
+    current epoch began. If either changes, the group needs a new assignment, and begins a new
+    epoch."""
 
     topology_epoch: int = -1
     """This is the epoch of the topology, or -1 if its topics were missing or wrongly
@@ -132,8 +133,9 @@ def decode_position(data: bytes) -> tuple[AssignmentPosition, Since]:
 
 
 def _by_role(value: Tasks, since: Since) -> list[list[schema.TaskIds]]:
-    """Convert tasks to the three stored lists: active, standby and warm-up. Only active tasks are
-    stored with their epochs from `since`."""
+    """Split a member's tasks into the three lists that its record stores: active, standby and
+    warm-up. `since` has the member epoch in which the member got each task, which is stored only
+    for active tasks."""
     works: dict[SubtopologyRole, list[int]] = defaultdict(list)
     for work, partition in sorted(value):
         works[work].append(partition)
@@ -148,8 +150,8 @@ def _by_role(value: Tasks, since: Since) -> list[list[schema.TaskIds]]:
 
 
 def _tasks(since: dict[Task, int], *by_role: Sequence[schema.TaskIds]) -> Tasks:
-    """Convert the stored lists of active, standby and warm-up tasks to one set, and add their
-    stored epochs to `since`."""
+    """Merge a record's lists of active, standby and warm-up tasks into one set. Also fill `since`
+    with the member epoch in which the member got each task, where the record has it."""
     found: list[Task] = []
     for role, subtopologies in zip(TaskRole, by_role, strict=True):
         for ids in subtopologies:

@@ -23,15 +23,17 @@ class TaskRole(IntEnum):
 
 
 class SubtopologyRole(NamedTuple):
-    """This pairs a role with a subtopology. In an assignment of tasks it takes the place that the
-    topic id has for consumers."""
+    """This pairs a subtopology's name with the role (active, standby or warm-up) in which a member
+    runs its tasks. Streams assignments are sets of (this pair, partition), just as consumer
+    assignments are sets of (topic id, partition)."""
 
     role: TaskRole
     subtopology: str
 
 
 Task: TypeAlias = tuple[SubtopologyRole, int]
-"""An assigned task is a role in a subtopology, together with a partition number."""
+"""This is one Kafka Streams task in a member's assignment: ((role, subtopology name), partition
+number). The role is active, standby or warm-up."""
 Tasks: TypeAlias = frozenset[Task]
 
 
@@ -45,8 +47,12 @@ def by_subtopology(tasks: Tasks, role: TaskRole) -> dict[str, list[int]]:
 
 
 def claims(process_id: str, tasks: Iterable[Task]) -> frozenset[object]:
-    """Return the exclusive resources that a member holds with these tasks: each task's state
-    directory in its process, and each active task in the whole group."""
+    """Return what no other member may hold while a member in process `process_id` has these tasks.
+
+    Each task takes its state directory in that process, given as (process id, subtopology,
+    partition). An active task is also exclusive in the whole group, given as (subtopology,
+    partition).
+    """
     found: set[object] = set()
     for (role, subtopology), partition in tasks:
         found.add((process_id, subtopology, partition))

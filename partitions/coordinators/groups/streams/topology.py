@@ -26,8 +26,9 @@ class InternalTopic(NamedTuple):
 
 
 class Copartitioned(NamedTuple):
-    """These topics must have equal partition counts. Each is given as an index into the
-    subtopology's list of the same name."""
+    """This is a set of a subtopology's input topics that must have equal partition counts. The
+    numbers are indexes: those in `source_topics` point into `Subtopology.source_topics`, and
+    likewise for the other two fields."""
 
     source_topics: tuple[int, ...] = ()
     source_patterns: tuple[int, ...] = ()
@@ -41,8 +42,8 @@ class Subtopology(NamedTuple):
     name: str
     source_topics: tuple[str, ...] = ()
     source_patterns: tuple[str, ...] = ()
-    """These regular expressions exist only in the record format: no release of Kafka accepts
-    them."""
+    """These are regular expressions for source topics. The field exists only because Kafka's record
+    format has it: no release of Kafka accepts a topology that uses them."""
     changelogs: tuple[InternalTopic, ...] = ()
     """These topics back up the subtopology's state stores."""
     repartition_sinks: tuple[str, ...] = ()
