@@ -18,12 +18,14 @@ FULL_S: Final = 0.002
 """The sender pauses for this long when the producer's queue is full."""
 SLACK: Final = 0.05
 SLACK_S: Final = 0.1
-"""The rate counts as kept if the run was late by at most the share `SLACK`, or by `SLACK_S`."""
+"""A fixed-rate benchmark has sustained its rate if it finished late by at most this many seconds,
+or by at most the fraction `SLACK` of its planned duration."""
 _GROUPS_OF_UNSENT: Final = 1000
 
 
 class Latencies:
-    """This holds latencies as a histogram, and as a timeline by the time each record was due."""
+    """This collects the latencies of a benchmark's records in two forms: a histogram of all of
+    them, and a time series by each record's scheduled send time."""
 
     def __init__(self) -> None:
         self.histogram = LatencyHistogram()
@@ -36,9 +38,9 @@ class Latencies:
 
 
 class Pacer:
-    """A pacer schedules one run at a fixed rate, and collects its latencies.
+    """A pacer sends a benchmark's records at a fixed rate, and collects their latencies.
 
-    Records are numbered. Those of the warm-up have negative numbers, and are not measured. `run`,
+    Records are numbered. The warm-up's records have negative numbers, and are not measured. `run`,
     `acknowledged` and `received` may each be called from a different thread.
     """
 
@@ -52,7 +54,11 @@ class Pacer:
         self.send_delay = LatencyHistogram()
         """This measures how long after their due time records were handed to the producer."""
         self.good = self.failed = self.unsent = self.reports = self.arrivals = 0
-        """These count records by outcome. Only `reports` and `arrivals` include the warm-up."""
+        """These count the records that were acknowledged (`good`), failed, were never sent, got a
+        delivery report (`reports`), and reached the consumer (`arrivals`).
+
+        Only `reports` and `arrivals` include the records of the warm-up.
+        """
         self.last_error = ""
         self.queue_was_full = False
         self._fastest_s = inf
@@ -70,10 +76,10 @@ class Pacer:
         look: Callable[[], object],
         grace_s: float,
     ) -> None:
-        """Send each record when it is due, and call `look` regularly.
+        """Send each record at its scheduled time, and call the progress callback `look` regularly.
 
-        `send` returns False if the producer's queue is full. Records that are still unsent
-        `grace_s` after the planned end are given up.
+        `send` takes a record's number, and returns False if the producer's queue is full. Records
+        that are still unsent `grace_s` seconds after the planned end are never sent.
         """
         last_s, looked_s = self.count / self.per_second + grace_s, -inf
         while self._next < self.count:
@@ -95,8 +101,12 @@ class Pacer:
         self._sent_s = self._now_s()
 
     def _give_up(self, now_s: float) -> None:
-        """Give up the unsent records. They would have been the slowest, so their wait so far
-        counts."""
+        """Stop sending, and remember how long each unsent record has waited since its scheduled
+        time.
+
+        That wait later counts as the record's latency, because leaving out the slowest records
+        would make the result look better than it is.
+        """
         first = max(self._next, 0)
         self.unsent, self._next = self.count - first, self.count
         step = self.unsent // _GROUPS_OF_UNSENT + 1
@@ -142,13 +152,18 @@ class Pacer:
 
     @property
     def seconds(self) -> float:
-        """Return the run's duration, less the round trip that even the fastest record needed."""
+        """Return how many seconds the fixed-rate measurement took, and at least its planned
+        duration.
+
+        The lowest latency of any record is subtracted, so that the network's round trip does not
+        count as falling behind the schedule.
+        """
         trip_s = self._fastest_s if self.good else 0
         return max(self._ended_s - trip_s, self._sent_s, self.count / self.per_second)
 
     def limit(self) -> Literal["client", "cluster"] | None:
-        """Return whether the client or the cluster failed to keep the rate, or None if it was
-        kept."""
+        """Return the bottleneck, "client" or "cluster", if the benchmark did not sustain its fixed
+        rate, and None if it did."""
         planned_s = self.count / self.per_second
         behind_s = self.seconds - planned_s
         if behind_s <= max(SLACK * planned_s, SLACK_S) and self.good == self.count:

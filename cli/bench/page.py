@@ -20,15 +20,19 @@ NINES_MAX: Final = 6
 POINTS_A_NINE: Final = 30
 
 Course = tuple[float, Sequence[float]]
-"""One trial's time series is the length of an interval in seconds, and a value for each
-interval."""
+"""This is a time series from one repetition of the benchmark, as a pair: the length of a sampling
+interval in seconds, and one value for each interval."""
 Axis = tuple[Callable[[float], float], list[tuple[float, str]]]
 """An axis is a function from values to positions, and the positions and labels of its grid
 lines."""
 
 
 def render(found: Figures, sides: Sequence[Side], when: str) -> bytes:
-    """Return the benchmark's HTML page. `found` must be the `report.document` of `sides`."""
+    """Render the benchmark's results as an HTML page with a table and plots.
+
+    `sides` has the measurements of each cluster, and `found` must be the summary that
+    `report.document` computed from them. `when` is the date to print.
+    """
     title = f"quorate bench: {' and '.join(side.name for side in sides)}"
     return page(
         title,
@@ -129,7 +133,11 @@ def _bars(rates: Sequence[Figures]) -> Element:
 def _over_time(
     sides: Sequence[Sequence[Course]], axis: Axis, *, without_zeros: bool = False
 ) -> Element:
-    """Plot the trials one after another along the time axis, each with the same width."""
+    """Plot a measured value over time, in one colour for each cluster.
+
+    `sides` has, for each cluster, one time series per repetition of the benchmark. The repetitions
+    are drawn one after another, each with the same width.
+    """
     up, levels = axis
     round_s = max(step_s * len(values) for side in sides for step_s, values in side)
     count = len(sides[0])

@@ -13,7 +13,11 @@ from typing import Final, NamedTuple
 from metadata.input import files
 
 RANDOM_BYTES: Final = 4 * 2**20
-"""The random values total more than a batch holds, so that compression finds no value twice."""
+"""The benchmark generates about this many bytes of random record values, and cycles through them.
+
+That is more than a batch holds, so that no value repeats within a batch, where it could be
+compressed.
+"""
 VALUES_MAX: Final = 100_000
 
 
@@ -24,7 +28,8 @@ class MeasurementLength(NamedTuple):
     records: int = sys.maxsize
 
     def at(self, per_second: float) -> int:
-        """Return how many records the measurement has at a fixed rate."""
+        """Return how many records are sent at `per_second` records per second before this limit on
+        time or on records is reached."""
         return round(min(self.seconds * per_second, self.records))
 
 
@@ -41,7 +46,8 @@ class BenchPlan:
     per_second: float | None
     """Latency is measured at this many records per second. None skips that measurement."""
     topic: str | None
-    """This is the topic that the user named. If None, each trial creates and deletes its own."""
+    """This is the topic that the user named for the benchmark. If it is None, each repetition of
+    the benchmark creates a temporary topic, and deletes it afterwards."""
     writes: bool
     partitions: int
     replication_factor: int | None

@@ -66,7 +66,8 @@ class Produced(NamedTuple):
     """This is the share of a CPU core that the thread calling `produce` used."""
     queue_was_full: bool
     timeline: Timeline
-    """This counts the acknowledged records over time."""
+    """This time series has the number of records that were acknowledged in each interval of the
+    measurement."""
 
 
 def flush(producer: Producer, limit_s: float, look: Callable[[], object]) -> None:
@@ -79,8 +80,11 @@ def flush(producer: Producer, limit_s: float, look: Callable[[], object]) -> Non
 def greet(
     producer: Producer, topic: str, partitions: int, value: bytes, look: Look = unwatched
 ) -> str:
-    """Open the connections by writing a record to each partition. Return an error message, or
-    ""."""
+    """Make the producer connect to all leaders before a measurement, by writing one record to each
+    partition.
+
+    Return an error message, or an empty string if all records were acknowledged.
+    """
     done = Deliveries()
     for partition in range(partitions):
         try:

@@ -44,8 +44,11 @@ class BenchReader:
     def __init__(
         self, client: Client, topic: str, offsets: Mapping[int, int], fetch_bytes: int
     ) -> None:
-        """The reader's own clients copy `client`. `fetch_bytes` limits each partition's
-        response."""
+        """Prepare to fetch `topic`, starting at the offset that `offsets` gives for each partition.
+
+        The reader creates its own clients, with the network, bootstrap addresses and timeout of
+        `client`. `fetch_bytes` is the most that one Fetch returns for a partition.
+        """
         self._topic, self._fetch_bytes = topic, fetch_bytes
         self._offsets = dict(offsets)
         self._clients = [
@@ -65,7 +68,8 @@ class BenchReader:
             client.close()
 
     async def connect(self) -> None:
-        """Find the leaders, and connect to them."""
+        """Look up the leaders of the topic's partitions, assign each leader to a fetcher thread,
+        and open the connections."""
         first = self._clients[0]
         await first.metadata([self._topic])
         self._leaders = {number: self._leader(first, number) for number in self._offsets}

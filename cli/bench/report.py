@@ -32,8 +32,8 @@ Figures = dict[str, Any]
 
 @dataclass(slots=True)
 class Side:
-    """This is one of the clusters that a benchmark compares, with the trials that it has
-    finished."""
+    """This is one of the clusters that a benchmark measures, with the results of each finished
+    repetition of the benchmark on it."""
 
     name: str
     rounds: list[Round] = field(default_factory=list)
@@ -136,7 +136,8 @@ def _percentiles(histogram: LatencyHistogram) -> dict[str, float | None]:
 
 
 def _problems(side: Side) -> Iterator[str]:
-    """Yield a sentence for each failure of the run, such as lost records or a missed rate."""
+    """Yield a sentence for each thing that went wrong while benchmarking one cluster, such as
+    unacknowledged records or a target rate that was not sustained."""
     if failed := sum(each.sent - each.deliveries.good for each in side.produced):
         why = max(each.deliveries.last_error for each in side.produced) or "no response"
         yield f"At full speed, {failed:,} records were not acknowledged: {why}."
@@ -249,7 +250,11 @@ def conditions(found: Figures) -> str:
 
 
 def remarks(found: Figures) -> list[str]:
-    """Return the remarks on all clusters, each prefixed with its cluster if there are several."""
+    """Return the warnings that are printed below the benchmark's results, such as about failed
+    records.
+
+    If several clusters were measured, each warning begins with its cluster's address.
+    """
     clusters = found["clusters"]
     return [
         f"{each['bootstrap']}: {text}" if len(clusters) > 1 else text

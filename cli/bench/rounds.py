@@ -1,4 +1,7 @@
-"""Run one trial (a *round*) of the benchmark against one cluster, with real clients and time."""
+"""Run one repetition of `quorate bench` against one cluster, with real clients and a real clock.
+
+A repetition is called a *trial* in the output, and a *round* in the code.
+"""
 
 from __future__ import annotations
 
@@ -44,11 +47,12 @@ Without this limit, librdkafka's batches do not grow when a broker falls behind,
 handles a connection's requests one by one, never catches up.
 """
 SWITCH_S: Final = 0.0005
-"""Threads switch this often during a paced run. Python's default of 5 ms would show in
-latencies."""
+"""This is Python's thread switch interval, in seconds, while latency is measured at a fixed rate.
+The default of 5 ms would inflate the measured latencies."""
 _NUMBER: Final = struct.Struct(">q")
 _MARKER_BYTES: Final = 4
-"""At a fixed rate, a key is a random marker of this size followed by the record's number."""
+"""In the latency benchmark, each record's key is a random prefix of this many bytes, followed by
+the record's sequence number. The prefix tells the benchmark's records from other producers'."""
 
 
 @dataclass(slots=True)
@@ -256,7 +260,11 @@ class _Measuring:
 
 
 def _receive(pacer: Pacer, marker: bytes, turn: threading.Lock, batches: Batches) -> None:
-    """Report our records to the pacer. Keys without the marker are other producers' records."""
+    """Report the fetched records' arrival time to `pacer`, which measures end-to-end latency.
+
+    Records whose key does not begin with `marker` come from other producers, and are ignored. The
+    lock `turn` serializes the fetcher threads.
+    """
     at_s, size = time.perf_counter(), len(marker) + _NUMBER.size
     records = (each for _, batch in batches for each in iter_records(batch, errors="replace"))
     keys = (record.key or b"" for record in records)

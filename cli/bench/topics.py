@@ -1,4 +1,5 @@
-"""Provide a trial's topic: either a temporary one, or the user's, which is never deleted."""
+"""Provide the topic that `quorate bench` writes to: a temporary topic, or one that the user named,
+which is never deleted."""
 
 from __future__ import annotations
 

@@ -383,9 +383,11 @@ def selected(
     checked: Callable[[Iterator[list[Message]]], Iterator[list[Message]]],
     target: Target,
 ) -> Iterator[list[Message]]:
-    """Assign the partitions, and return batches of the records at the selected offsets.
+    """Assign the partitions to the consumer, and return batches of the records at the offsets that
+    the command's options (`wanted`) select.
 
-    Every read passes through `checked`, including the reads that find the records for --last.
+    `checked` wraps every iterator of batches, including those that find the records for --last, so
+    that the caller can run its checks between polls.
     """
     from confluent_kafka import TopicPartition
 
@@ -471,8 +473,8 @@ def until_idle(
 
 
 def on_error(error: KafkaError, there: ReachabilityReporter) -> None:
-    """Handle librdkafka's error callback: if all brokers are down, suspect an unreachable
-    cluster."""
+    """Handle librdkafka's error callback. If it reports that all brokers are down, notify `there`,
+    which tells the user when the cluster is unreachable."""
     from confluent_kafka import KafkaError as Codes
 
     if error.code() == Codes._ALL_BROKERS_DOWN:
@@ -581,9 +583,10 @@ def copy(
     *,
     told: bool = False,
 ) -> int:
-    """Write records to `sink` until `source` ends or `count` is reached, and return their number.
+    """Print the consumed records to `sink` until `source` ends or `count` records are printed, and
+    return how many were printed.
 
-    With `told`, progress is reported from time to time, unless the records go to a terminal.
+    If `told` is true, progress is reported from time to time, unless stdout is a terminal.
     """
     shown = 0
     progress = ProgressReporter("records") if told and not sys.stdout.isatty() else None

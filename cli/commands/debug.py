@@ -141,7 +141,10 @@ def bundle(
 
 
 def _check(path: Path) -> None:
-    """Check the path before brokers are queried, which takes time."""
+    """Raise an error if the debug bundle's output file exists already, or its directory does not.
+
+    This runs first, so that the user does not wait for the brokers' responses in vain.
+    """
     if path.exists() or path.is_symlink():
         raise _there_already(path)
     if not path.absolute().parent.is_dir():

@@ -24,7 +24,11 @@ HEADERS = ("deliver-at", "deliver-after")
 
 
 class DelayOptions(NamedTuple):
-    """The option --delay or --at becomes this header, which tells a delay topic when to deliver."""
+    """This is the parsed value of the option --delay or --at.
+
+    `header` is added to each record. It tells a delay topic (a topic that holds records until they
+    are due) when to deliver the record.
+    """
 
     header: tuple[str, bytes]
     length_ms: int

@@ -320,8 +320,12 @@ def _apply(
 
 @contextmanager
 def _services(plan: DevPlan, options: DevOptions) -> Iterator[tuple[list[Service], socket.socket]]:
-    """Set up the registry and the console, and yield them with the socket on which the console
-    sends its commands."""
+    """Open the ports of the dev cluster's schema registry and web console, for the duration of a
+    `with` block.
+
+    Yield those services, and the socket on which the console sends commands such as killing a
+    broker.
+    """
     from cli.dev import services
 
     ours, theirs = socket.socketpair(type=socket.SOCK_DGRAM)
@@ -347,9 +351,11 @@ def _services(plan: DevPlan, options: DevOptions) -> Iterator[tuple[list[Service
 
 
 def _lead_commands_to(plan: DevPlan, url: str, stack: ExitStack) -> None:
-    """Publish the default cluster's registry URL, if that is not the default URL.
+    """Record the URL of the dev cluster's schema registry in a file, where other `quorate` commands
+    find it, until `stack` is closed.
 
-    Otherwise, commands without --schema-registry could reach another registry at the default URL.
+    This is only done if the cluster is on the default Kafka port but its registry is not at the
+    default URL. Commands without --schema-registry could otherwise reach an unrelated registry.
     """
     from partitions.tools.client_settings import dev_registry
     from partitions.tools.client_settings.registries import DEFAULT_URL

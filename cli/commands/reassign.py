@@ -380,10 +380,11 @@ def _warn_of_lost_replicas(broker: int, there: ClusterLayout) -> None:
 def _fulfil(
     kind: str, broker: int, target: Target, wait_s: float, output: str, successor: int = -1
 ) -> None:
-    """Request a pending operation for a broker, and wait for it to finish.
+    """Ask the controller to decommission, replace or re-replicate a broker, as `kind` says, and
+    wait for it to finish.
 
-    For a decommission or a replacement, also wait until the key-value store no longer needs the
-    broker.
+    For a decommission or a replacement, also wait until the brokers' key-value store no longer
+    needs the broker.
     """
     from partitions.tools.admin import voters
     from partitions.tools.admin.connecting import run

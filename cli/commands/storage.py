@@ -181,7 +181,11 @@ def _format_all(
     users: tuple[ScramCredentialSet, ...],
     ignore_formatted: bool,
 ) -> list[dict[str, Any]]:
-    """Format the directory of each worker, and describe them. `first` has no directory id yet."""
+    """Format the data directories of the `workers` brokers on this machine, and return a
+    description of each directory.
+
+    `first` has the meta.properties of the first broker, still without a directory id.
+    """
     made = []
     for number in range(workers):
         given = directory_id if number == 0 or directory_id == "new" else None
@@ -216,7 +220,8 @@ def _first_users(
 def _configured(
     settings: BrokerSettings, data: Path, node: int, standalone: bool
 ) -> tuple[Voter, ...]:
-    """Return the initial voters that the settings name, or only this broker if it stands alone.
+    """Return the metadata quorum's initial voters from controller.quorum.voters, or only this
+    broker with --standalone.
 
     A sole voter needs no directory id in the settings: it keeps the id of an already formatted
     directory, or gets a random one.

@@ -1,7 +1,9 @@
-"""Apply the file that QUORATE_APPLY names at each start of a container, in a separate process.
+"""Create the topics, queues and schemas that the file in QUORATE_APPLY declares, at each start of a
+container, in a separate process.
 
-The health check reads the outcome from a temporary file. It does not compare the cluster with the
-declarations, or an operator's later change would make the container unhealthy.
+The container's health check reads the outcome from a temporary file. It does not compare the
+cluster with the declarations, because an operator's later change would then make the container
+unhealthy.
 """
 
 from __future__ import annotations
@@ -46,7 +48,8 @@ def _record(here: Container, text: str) -> None:
 
 
 def unapplied(here: Container) -> list[str]:
-    """Return why the declarations are not applied yet, or an empty list once they are."""
+    """Return why the topics and other resources that QUORATE_APPLY's file declares have not been
+    created yet, or an empty list once they have."""
     try:
         text = _outcome(here).read_text("utf-8")
     except OSError as error:
@@ -55,7 +58,12 @@ def unapplied(here: Container) -> list[str]:
 
 
 def check(here: Container, file: Path) -> None:
-    """Reset the outcome of the previous start, and raise if the file of declarations is invalid."""
+    """Validate the file that declares topics and other resources (QUORATE_APPLY), and raise if it
+    is invalid.
+
+    The file is first recorded as not applied, so that the health check does not see the success of
+    the container's previous start.
+    """
     _record(here, f"{file} is not applied yet")
     read_declarations(file)
 
@@ -77,9 +85,10 @@ def start_beside(here: Container) -> None:
 
 
 def apply_file(here: Container, file: Path, target: Target, wait_s: float) -> list[Difference]:
-    """Apply the declarations and return the changes, retrying every failure for up to `wait_s`.
+    """Create or update the topics and other resources that `file` declares, and return the changes.
 
-    Other brokers and the schema registry may still be starting.
+    Every failure is retried for up to `wait_s` seconds, because other brokers and the schema
+    registry may still be starting.
     """
     declared, deadline, told = read_declarations(file), time.monotonic() + wait_s, ""
     if (replicas := here.settings.integer(INTERNAL_FACTORS[0])) < 3:
@@ -105,7 +114,12 @@ def apply_file(here: Container, file: Path, target: Target, wait_s: float) -> li
 
 @contextmanager
 def _own_registry(here: Container, target: Target) -> Iterator[Target]:
-    """Run a temporary schema registry. It writes to the topic from which later registries read."""
+    """Run a temporary schema registry during a `with` block, and yield `target` with that
+    registry's URL.
+
+    The schemas that are registered with it are stored in the usual schemas topic, so registries
+    that start later serve them too.
+    """
     command = launcher.quorate(
         *("registry", "serve", "--listen=127.0.0.1:0", "--stop-with-stdin", "--output=json"),
         f"--bootstrap={target.servers}",

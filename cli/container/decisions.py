@@ -1,9 +1,12 @@
-"""These pure functions decide when an empty volume is formatted, and with which identity.
+"""These pure functions decide when a container's empty data volume is formatted, and with which
+cluster id, directory id and voters.
 
-A waiting container draws a random directory id and keeps it in memory only. Bootstrapping needs the
-ids of all voters, so all of them must be waiting, and those ids become the cluster's initial
-voters. A volume that is emptied later gets another id, which is no initial voter's. So it cannot
-help to elect a controller, and can only be admitted by one.
+A container with an empty volume generates a random directory id, keeps it in memory only, and
+waits. Bootstrapping a new cluster needs the directory ids of all voters of the metadata quorum, so
+all of them must be waiting. Those ids identify the cluster's initial voters.
+
+A volume that is emptied later gets a new id, which matches no initial voter. So a broker that has
+lost its data cannot vote for a controller, and must be admitted by an existing one.
 """
 
 from __future__ import annotations
@@ -32,7 +35,8 @@ class Seat(NamedTuple):
 
 
 class StartLater(NamedTuple):
-    """This decision means that the volume cannot be formatted yet, and the caller should retry."""
+    """This result tells a container that it cannot format its empty data volume yet, for the given
+    reason, and should retry."""
 
     reason: str
 
@@ -47,9 +51,11 @@ class StartRefusal(NamedTuple):
 def join(
     me: BrokerMembership, responses: Iterable[BrokerMembership], cluster_id: str
 ) -> Properties | StartLater:
-    """Return the properties with which the waiting container `me` joins a cluster, or why it waits.
+    """Decide whether a container with an empty volume can join an existing cluster. Return the
+    meta.properties to format the volume with, or the reason to keep waiting.
 
-    `cluster_id` is the expected id of the cluster, or empty if any will do.
+    `me` describes this container, and `responses` the ones that it has polled. `cluster_id` is the
+    expected id of the cluster, or empty if any will do.
     """
     members = [each for each in responses if each.cluster_id]
     ids = sorted({str(each.cluster_id) for each in members} | {cluster_id} - {""})
@@ -83,10 +89,12 @@ def join(
 def bootstrap(
     node: int, seats: Sequence[Seat], others: Iterable[BrokerMembership], cluster_id: str
 ) -> Properties | StartLater | StartRefusal:
-    """Return the properties for voter `node` in a new cluster, or why none can be created now.
+    """Decide whether a new cluster can be created. Return the meta.properties for the voter `node`,
+    or the reason to wait or to refuse.
 
-    `others` are the responses of containers that are not voters. The result is the same whenever
-    the same containers are waiting, so two concurrent attempts agree.
+    `seats` are the configured voters with their containers' responses, and `others` the responses
+    of containers that are not voters. The result is the same whenever the same containers are
+    waiting, so two concurrent attempts agree.
     """
     responses = [*[seat.response for seat in seats if seat.response], *others]
     if members := [each for each in responses if each.cluster_id]:

@@ -67,8 +67,11 @@ class Discovery:
         return await get(self.admin._replace(host=host), path, accept, RESPONSE_S, self._tls)
 
     async def take(self, *, until_controller: bool = False) -> Responses:
-        """Poll all containers at once. `until_controller` stops at the first that knows a
-        controller."""
+        """Ask the admin ports of all known containers concurrently which cluster they belong to,
+        and return their responses.
+
+        With `until_controller`, stop as soon as one container reports an active controller.
+        """
         found = Responses(list(self.seats), [])
 
         def note(response: BrokerMembership | None) -> None:

@@ -61,13 +61,14 @@ set."""
 
 
 class Container(NamedTuple):
-    """This is a container's whole configuration: the broker's settings and the entry point's
-    own."""
+    """This is a container's whole configuration: the broker's settings, and the options of the
+    image's entry point, such as the expected cluster id and the first users."""
 
     settings: BrokerSettings
     config: Path | None
     environment: dict[str, str]
-    """Given `config` and this environment, `quorate broker start` arrives at the same settings."""
+    """These are the environment variables for `quorate broker start`. Together with the file
+    `config`, they give the broker exactly the values in `settings`."""
     warnings: list[str]
     cluster_id: str
     """This is the id of the cluster that the broker must belong to, or empty if any will do."""
@@ -77,7 +78,8 @@ class Container(NamedTuple):
     """These DNS names resolve to further brokers, which are polled to find the cluster."""
     bootstraps_if_empty: bool
     declarations: Path | None = None
-    """This file of declarations (QUORATE_APPLY) is applied at each start."""
+    """This file, named by QUORATE_APPLY, declares topics and other resources that are created at
+    each start of the container."""
 
     @property
     def data(self) -> Path:
@@ -146,7 +148,11 @@ def _canonical(name: str) -> str:
 
 
 def _in_file(config: Path | None) -> tuple[dict[str, str], dict[str, str]]:
-    """Return a file's settings as (quorate's, Kafka's). Its format decides which one is empty."""
+    """Read the container's settings file, and return a pair: the settings in quorate's format, and
+    those in Kafka's server.properties format.
+
+    A file has only one format, so at least one of the two is empty.
+    """
     config = config or next((path for path in map(Path, KAFKAS_FILES) if path.exists()), None)
     if config is None:
         return {}, {}
@@ -182,7 +188,11 @@ def _defaults(given: Mapping[str, str], host: str) -> dict[str, str]:
 
 
 def _internal_factors(given: Mapping[str, str]) -> dict[str, str]:
-    """Return lower defaults for the internal topics' replication factors, below three voters."""
+    """Return replication factors of 1 or 2 for the internal topics, if the cluster has fewer than
+    three voters.
+
+    Settings that the user has given are left out. The result is empty if the default of 3 applies.
+    """
     voters = (given.get(VOTERS) or given.get(BOOTSTRAP, "")).count(",") + 1
     factor = given.get(INTERNAL_FACTORS[0], str(voters)).strip()  # it tells of further brokers
     if voters >= 3 or factor not in ("1", "2"):

@@ -1,4 +1,8 @@
-"""Wait until the cluster can do without this container's brokers, and reserve their stop."""
+"""Wait until this container's brokers can be stopped without making a partition unavailable.
+
+The stop can also be reserved with the controller, so that no other container stops at the same
+time.
+"""
 
 from __future__ import annotations
 
@@ -15,8 +19,8 @@ from partitions.replicas.redundancy import RiskCause
 from raftlog.disk.tickets import ticket_in
 
 PATH: Final = f"{stopping.PATH}?{stopping.IGNORE}"
-"""The check ignores partitions with too few replicas to spare one, since waiting cannot help
-them."""
+"""This admin port URL asks whether the broker can be stopped safely. It ignores partitions that
+have too few replicas to ever tolerate a stop, since waiting cannot help them."""
 SILENCES_MAX: Final = 3
 ALIVE_S: Final = 3.0
 """A running broker responds to `/livez` within this time. `/can-stop` may take much longer."""
@@ -31,12 +35,14 @@ class Verdict(msgspec.Struct):
 
 
 async def wait_until_spared(ask: Ask, wait_s: float, directories: Sequence[Path]) -> Verdict:
-    """Poll `/can-stop` until the broker may stop or `wait_s` has passed, and return the last
-    verdict.
+    """Poll the broker's `/can-stop` endpoint until it may be stopped or `wait_s` has passed, and
+    return the last answer.
 
-    A broker that gives no verdict several times in a row has not joined, or hangs. Nothing depends
-    on it and it must not delay its own restart, so it may stop. If the workers' data `directories`
-    are given, the stop is also reserved.
+    A broker that gives no answer several times in a row has not joined the cluster, or hangs. It
+    may stop, since nothing depends on it and it must not delay its own restart.
+
+    If `directories` has the data directories of this container's brokers, the stop is also
+    reserved, so that no other container stops at the same time.
     """
     deadline, silences = trio.current_time() + wait_s, 0
     while True:

@@ -71,7 +71,8 @@ def format_once(container: Container, wanted: Properties) -> Properties:
 
 
 def format_workers(container: Container, first: Properties) -> None:
-    """Format a directory for each additional worker that has none, so that it joins the cluster."""
+    """Format the missing data directories of the container's additional brokers (`broker.workers`),
+    for the cluster of the first broker, whose meta.properties are `first`."""
     for number in range(1, container.settings.integer("broker.workers")):
         data = Path(workers.directory(str(container.data), number))
         if not any((data / name).exists() for name in (FILE_NAME, *_OF_A_BROKER)):

@@ -1,4 +1,5 @@
-"""A container with an empty volume waits for a cluster, and `bootstrap` creates a new cluster."""
+"""Make a container with an empty data volume wait until it can join a cluster, or create a new
+cluster with `bootstrap`."""
 
 from __future__ import annotations
 
@@ -33,8 +34,11 @@ REPEAT_S: Final = 60.0
 
 
 class WaitingContainer:
-    """While the volume is empty, this serves the admin port in the broker's place: live, not
-    ready."""
+    """This runs instead of the broker while the container's data volume is unformatted, and looks
+    for a cluster to join.
+
+    Meanwhile it serves the admin port, where liveness probes succeed and readiness probes fail.
+    """
 
     def __init__(self, container: Container) -> None:
         """Validate the settings now, and raise Misconfigured or Failed if the broker could not
@@ -53,8 +57,8 @@ class WaitingContainer:
             )
 
     async def run(self) -> Properties | None:
-        """Wait until the volume is formatted and return its properties, or None on SIGTERM or
-        SIGINT."""
+        """Wait until the container's data volume is formatted for a cluster, and return its
+        meta.properties. Return None if SIGTERM or SIGINT arrives first."""
         reactor, result, failures = TrioReactor(), None, list[Exception]()
 
         async def stop_at_signal() -> None:
@@ -110,10 +114,12 @@ class WaitingContainer:
 
 
 async def bootstrap(container: Container, wait_s: float, note: Callable[[str], None]) -> Properties:
-    """Bootstrap a cluster, and wait for its controller. Raises Failed or Misconfigured.
+    """Create a new cluster from containers with empty volumes, and wait until it has elected a
+    controller. Raises Failed or Misconfigured.
 
-    Only this container's directory is formatted here. Its broker then starts, and the other voters
-    format theirs when they find their own ids among its initial voters.
+    Only this container's data directory is formatted here. Its broker then starts, and reports the
+    cluster's initial voters. Each other voter formats its own directory when it finds its directory
+    id in that list.
     """
     discovery, deadline = Discovery(container), trio.current_time() + wait_s
     said = ""

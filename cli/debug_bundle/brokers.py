@@ -48,9 +48,11 @@ Query = Callable[[QueriedBroker, Client, Address], Coroutine[Any, Any, object]]
 
 
 async def ask_all(client: Client, found: Found, until_s: float = math.inf) -> list[Answers]:
-    """Query every broker that has answered `ask_brokers`, in order of their names.
+    """Collect the diagnostic documents of every broker in `found` that has responded before, and
+    return them sorted by broker name.
 
-    No query starts after the client's timeout, or after `until_s` (of the network's clock).
+    No query starts after the client's timeout, or after the time `until_s` on `client.network`'s
+    clock.
     """
     asked = [
         QueriedBroker(

@@ -24,10 +24,11 @@ from raftlog.addresses import Address
 Found = dict[Address, BrokerView | ClientError]
 
 BROKERS_MAX = 128
-"""At most this many brokers are queried beside the given ones, since responses may name any
-number."""
+"""A debug bundle queries at most this many brokers in addition to the addresses that the user gave,
+because a Metadata response could list any number."""
 ALL_BROKERS_TIMES = 6
-"""All brokers together get this multiple of `--timeout`."""
+"""The time limit for querying all brokers of the cluster is `--timeout` multiplied by this
+number."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,7 +54,11 @@ class BundleRequest:
 
 
 def collect(contents: BundleContents, request: BundleRequest) -> Found:
-    """Collect the bundle into `contents`, and return each broker's view or error by address."""
+    """Collect all diagnostics of a debug bundle into `contents`.
+
+    Return, by broker address, the cluster metadata that the broker reported, or the error from
+    querying it.
+    """
     here = locations.find(request.directories, request.configs, request.target.bootstrap)
     note(f"quorate: querying {request.target.servers}, and every broker that they know")
     with connecting.connected(request.target) as client:
@@ -105,7 +110,11 @@ async def _brokers(client: Client, contents: BundleContents, here: list[LocalBro
 
 
 def asked_only(found: Found) -> tuple[Found, set[Address]]:
-    """Remove the brokers that were not queried from all views, and also return their addresses."""
+    """Remove the brokers that were never queried from the broker lists that the queried ones
+    reported.
+
+    Return the reduced copy of `found`, and the addresses of the removed brokers.
+    """
     views = [view for view in found.values() if isinstance(view, BrokerView)]
     named = {address for view in views for address in view.brokers.values()}
     cut = {
@@ -124,9 +133,11 @@ async def _fenced(
     found: Found,
     until_s: float,
 ) -> tuple[Found, set[Address]]:
-    """Query the registered brokers that no Metadata response lists, since fenced ones may respond.
+    """Query the brokers that are registered but absent from Metadata responses. Such brokers are
+    fenced, but may still respond.
 
-    Return their views, and the addresses that the limits left unqueried.
+    Return the cluster metadata that each reported, and the addresses that were skipped because of
+    the limits on time and on the number of brokers.
     """
     for address in reachable:
         limit_s = min(step_s(ASK_S, client.timeout_s), until_s - client.network.now_s())

@@ -47,7 +47,10 @@ class BundleContents:
         self._names: set[str] = set()
 
     def add(self, name: str, data: bytes, of_bytes: int | None = None) -> None:
-        """Add a member, or list it as missing if the archive is full."""
+        """Add a file to the debug bundle, or list it as missing if the bundle is full.
+
+        `of_bytes` is the file's original size, if `data` is only a part of it.
+        """
         whole = len(data) if of_bytes is None else of_bytes
         data = data[:ITEM_BYTES_MAX]
         if len(data) > self._left or len(self.members) >= MEMBERS_MAX:

@@ -1,4 +1,6 @@
-"""Add a local broker's settings, identity, file list, damage and log tails to the bundle."""
+"""Add information about a broker on this machine to the debug bundle: its settings, its
+meta.properties, a listing of its data directory, any corruption found there, and the end of its
+application log."""
 
 from __future__ import annotations
 
@@ -31,7 +33,8 @@ DAMAGE_S = 10.0
 """Checking one data directory for damage stops after this time."""
 DAMAGE_LINES_MAX = 1_000
 IDENTITY = (FILE_NAME, ACQUAINTANCES)
-"""These files have the directory's identity and known peers. They are copied, having no secrets."""
+"""These files of a data directory hold the broker's ids and its known peers. They contain no
+secrets, so the debug bundle includes them unchanged."""
 IDENTITY_BYTES_MAX = 1 << 20
 
 

@@ -37,7 +37,11 @@ class LocalBroker:
 def find(
     directories: Iterable[Path], configs: Iterable[Path], bootstrap: Iterable[Address]
 ) -> list[LocalBroker]:
-    """Return the brokers of the given paths, and of any `quorate dev` on a bootstrap address."""
+    """Locate the files of the brokers on this machine that a debug bundle should describe.
+
+    Those are the brokers with the given data directories or settings files, and the brokers of any
+    running `quorate dev` cluster that listens on one of the `bootstrap` addresses.
+    """
     found = [broker for directory in directories for broker in of_directory(directory)]
     for config in configs:
         _merge(found, of_config(config))
@@ -51,7 +55,11 @@ def find(
 
 
 def of_directory(directory: Path) -> list[LocalBroker]:
-    """Return the broker of a data directory, or all brokers of a `quorate dev` directory."""
+    """Locate the settings file, log and addresses of the broker whose data directory is
+    `directory`.
+
+    If `directory` holds a whole `quorate dev` cluster, do so for each of its brokers.
+    """
     plan_file = directory / plans.PLAN_FILE
     if plan_file.is_file() and not (directory / FILE_NAME).exists():
         try:

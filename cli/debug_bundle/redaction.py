@@ -13,7 +13,8 @@ HIDDEN = "(redacted)"
 PROBLEM_LINES_MAX = 1000
 
 _WORDS = "pass|pwd|secret|token|credential|jaas"
-"""`pass` matches password, passwd and passphrase, and also some harmless names."""
+"""A setting whose name contains one of these words is treated as a secret. `pass` covers password,
+passwd and passphrase, and also some harmless names."""
 _SECRET = re.compile(rf"{_WORDS}|key", re.IGNORECASE)
 _USER = re.compile(r"://[^\s\"']{1,200}@")
 """This matches a URL's credentials up to the last `@`, as a password may contain `/`, `,` or
@@ -63,8 +64,8 @@ def log_text(text: str) -> str:
 def settings(text: str, known: Mapping[str, object], file: str = ".toml") -> dict[str, Any]:
     """Parse a settings file, and return {"settings": redacted values, "problem": an error or None}.
 
-    If the file cannot be parsed, the end of a secret is unknown. Then only lines that begin with
-    one of the `known` names are included, and never comments.
+    In a file with a syntax error, any line could be the continuation of a secret. So the result
+    then has only the lines that begin with a setting's name from `known`, and never comments.
     """
     try:
         values, is_kafkas = parse_settings(text, file)

@@ -1,7 +1,8 @@
-"""Define the commands that the console sends to `quorate dev` over a private socket pair.
+"""Define the commands with which the web console kills, pauses and restarts the brokers of
+`quorate dev`, over a private socket pair.
 
-A datagram has a command and a broker's id, or `TELL`, which only queries. The response is the state
-of each broker's process, as JSON.
+A datagram has a command and a broker's id, or the word `TELL`, which changes nothing. The response
+is always the state of each broker's process, as JSON.
 """
 
 from __future__ import annotations

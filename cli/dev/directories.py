@@ -23,10 +23,11 @@ TIERING_INTERVAL_MS = 1000
 
 
 def prepare(plan: DevPlan, kept_in: Path, *, fsync: bool, tiered: bool = False) -> dict[int, str]:
-    """Write configuration files, and format directories that have never been formatted.
+    """Write a settings file for each broker of a dev cluster, and format the data directories that
+    have never been formatted.
 
-    Return the reasons why brokers cannot be started, by id. `kept_in` is the plan file, which
-    records the formatted directories.
+    Return, by broker id, why a broker cannot be started. `kept_in` is the file that stores the
+    cluster's layout (`plan`). It is updated to record which directories are formatted.
     """
     voters = tuple(
         Voter(broker.id, broker.directory, broker.peer.host, broker.peer.port)
@@ -74,10 +75,11 @@ def is_lost(broker: BrokerPlan) -> bool:
 
 
 def about_lost(plan: DevPlan, refused: Collection[int]) -> list[str]:
-    """Return a message on why lost data directories are not recreated, if there are any.
+    """Return a list with one message that explains why missing data directories of a dev cluster
+    are not recreated, or an empty list if none is missing.
 
-    `refused` has the ids of all brokers that are not started. The plan may be as it was before
-    `prepare`.
+    `refused` has the ids of all brokers that are not started. `plan` need not record the
+    directories that `prepare` has just formatted.
     """
     lost = [broker for broker in plan.brokers if broker.id in refused and is_lost(broker)]
     if not lost:
@@ -97,8 +99,11 @@ def about_lost(plan: DevPlan, refused: Collection[int]) -> list[str]:
 
 
 def _make(broker: BrokerPlan, identity: Properties, users: tuple[FirstUser, ...]) -> None:
-    """Format a broker's directory unless it already has this identity. Raises Failed on a
-    conflict."""
+    """Format a broker's data directory with the meta.properties `identity`, unless it has them
+    already.
+
+    Raises Failed if the directory has other properties, or was formatted before and is now gone.
+    """
     if broker.data.exists() and not broker.data.is_dir():
         raise Failed(
             f"{broker.data} should be its data directory, but is a file: put the directory back "
@@ -111,8 +116,10 @@ def _make(broker: BrokerPlan, identity: Properties, users: tuple[FirstUser, ...]
 
 
 def _properties(broker: BrokerPlan) -> Properties | None:
-    """Return a broker's stored properties, or None if unreadable, which formatting reports
-    later."""
+    """Read a broker's meta.properties, or return None if the file is missing or unreadable.
+
+    An unreadable file is reported later, by the attempt to format the directory.
+    """
     if not (broker.data / FILE_NAME).exists():
         return None
     try:
@@ -122,15 +129,23 @@ def _properties(broker: BrokerPlan) -> Properties | None:
 
 
 def _common_recovery(plan: DevPlan) -> str:
-    """Return the recovery id that all directories share, as after a restore, or an empty string."""
+    """Return the recovery id in the brokers' meta.properties if they all agree, or else an empty
+    string.
+
+    `quorate cluster recover --restored-as` writes this id when directories are restored from disk
+    snapshots.
+    """
     ids = {found.recovery for found in map(_properties, plan.brokers) if found}
     return ids.pop() if len(ids) == 1 else ""
 
 
 def _refuse_recovered(broker: BrokerPlan, identity: Properties) -> None:
-    """Raise Failed after a forced recovery, because the plan describes the cluster before it.
+    """Raise Failed if `quorate cluster recover` has changed the broker's data directory so that
+    `quorate dev` cannot start it.
 
-    A restore changes no voters, so the plan is valid again once all directories are prepared.
+    A forced recovery changes the voters, so the dev cluster's stored layout no longer applies. A
+    restore from snapshots (`--restored-as`) keeps the voters, and is accepted once it has been run
+    on every broker's directory.
     """
     found = _properties(broker)
     if found is None:

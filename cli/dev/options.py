@@ -25,5 +25,5 @@ class DevOptions:
 
 
 def broker_command(broker: BrokerPlan) -> list[str]:
-    """Return the `quorate broker start` command line for one broker of the plan."""
+    """Return the `quorate broker start` command line for one broker of a dev cluster."""
     return start_command(["--config", str(broker.config)])

@@ -19,7 +19,7 @@ HOST = "127.0.0.1"
 DEFAULT_NODES = 3
 DEFAULT_PORT = 9092
 PEER_PORT_DISTANCE = 100
-"""A broker's peer port is its Kafka port plus this."""
+"""A dev broker's port for Raft traffic from other brokers is its Kafka port plus this number."""
 ADMIN_PORT_DISTANCE = 200
 """A broker's admin port is its Kafka port plus this."""
 DEFAULT_STORE_PORT = 7001
@@ -46,10 +46,11 @@ class BrokerPlan:
     admin: Address
     root: Path
     formatted: bool = False
-    """This is true once the data directory was created. If it is missing then, its data is lost."""
+    """This is true once the broker's data directory has been formatted. If the directory is missing
+    later, it counts as lost, and is not formatted again."""
     store: Address | None = None
-    """The broker serves the key-value store here. Each start chooses anew, so this is not
-    stored."""
+    """This is the address at which the broker serves the key-value store, or None if it does not.
+    It is chosen at each start of `quorate dev`, and is not saved to disk."""
 
     @property
     def data(self) -> Path:
@@ -107,7 +108,8 @@ class DevPlan:
         return self.brokers[0].root / f"{service}.log"
 
     def with_formatted(self, brokers: Collection[int]) -> DevPlan:
-        """Return a copy of the plan that records the data directories of `brokers` as created."""
+        """Return a copy of this cluster layout in which the data directories of the brokers with
+        these ids are marked as formatted."""
         marked = [replace(b, formatted=b.formatted or b.id in brokers) for b in self.brokers]
         return replace(self, brokers=tuple(marked))
 
@@ -122,12 +124,13 @@ class DevPlan:
 
 
 def obtain(root: Path, nodes: int | None, port: int | None, *, secure: bool = False) -> DevPlan:
-    """Load the plan in `root`, or create a new one there.
+    """Load a dev cluster's layout (its brokers, ports and directories) from `root`, or create and
+    save a new one there.
 
     `nodes`, `port` and `secure` are the user's options, None or False when not given. An option
-    that contradicts a stored plan is refused (Failed, PRECONDITION), because the data
-    directories contain the voters' addresses and the first users. As long as no directory is
-    formatted (a port was taken, for example), the plan is replaced instead.
+    that contradicts the saved layout raises PreconditionFailed, because the data directories
+    contain the voters' addresses and the first users. While no directory is formatted yet (because
+    a port was taken, for example), the layout is replaced instead.
     """
     path = root / PLAN_FILE
     plan = load(path) if path.exists() else None
@@ -141,10 +144,11 @@ def obtain(root: Path, nodes: int | None, port: int | None, *, secure: bool = Fa
 
 
 def with_store(plan: DevPlan, port: int | None) -> DevPlan:
-    """Return a plan whose brokers serve the key-value store on consecutive ports from `port`.
+    """Return a copy of a dev cluster's layout in which the brokers also serve the key-value store,
+    on consecutive ports from `port`.
 
-    0 picks free ports. With None, only the cluster on the default Kafka port gets the store's
-    default ports.
+    0 picks free ports. None means the store's default ports if the cluster is on the default Kafka
+    port, and free ports otherwise.
     """
     count = len(plan.brokers)
     if port is None:
@@ -240,7 +244,7 @@ def toml(wanted: dict[str, str | int | bool]) -> str:
 
 
 def save(plan: DevPlan, path: Path) -> None:
-    """Write the plan atomically and durably: a reader sees the old one or the new one."""
+    """Write a dev cluster's layout to a JSON file, atomically and durably."""
     brokers = [
         {
             "id": broker.id,
@@ -263,7 +267,8 @@ def save(plan: DevPlan, path: Path) -> None:
 
 
 def load(path: Path) -> DevPlan:
-    """Read a stored plan. Raises PreconditionFailed if it is invalid."""
+    """Read a dev cluster's layout from its JSON file. Raises PreconditionFailed if the file is
+    invalid."""
     try:
         document = files.read_json(path, files.SETTINGS)
         if document["format"] not in (1, FORMAT):
@@ -290,7 +295,8 @@ def _broker(root: Path, about: dict[str, Any]) -> BrokerPlan:
 
 
 def _with_admin_ports(plan: DevPlan, path: Path) -> DevPlan:
-    """Add admin ports to a plan of a release that had none, and store it."""
+    """Give an admin port to each broker that has none because an older release saved the dev
+    cluster's layout, and save the layout again."""
     lacking = [broker for broker in plan.brokers if not broker.admin.port]
     if not lacking:
         return plan
@@ -304,14 +310,19 @@ def _with_admin_ports(plan: DevPlan, path: Path) -> DevPlan:
 
 
 def _from_format_1(plan: DevPlan) -> DevPlan:
-    """Upgrade a plan of format 1. Its releases formatted all directories before they started a
-    broker, so a broker's log proves that all were formatted."""
+    """Upgrade a dev cluster's layout from file format 1, which did not record the formatted
+    directories.
+
+    The releases that wrote format 1 formatted all directories before they started any broker. So if
+    any broker has a log file, all directories are marked as formatted.
+    """
     ran = any(broker.log.exists() for broker in plan.brokers)
     return plan.with_formatted([broker.id for broker in plan.brokers] if ran else [])
 
 
 def _was_made(plan: DevPlan) -> bool:
-    """Return whether any broker's data directory was created, which makes the plan final."""
+    """Return whether any data directory of the dev cluster has been created, after which its
+    brokers and ports can no longer be changed."""
     return any(broker.formatted or broker.data.exists() for broker in plan.brokers)
 
 

@@ -18,14 +18,17 @@ def document(
     down: Mapping[int, str],
     urls: Mapping[str, str] | None = None,
 ) -> dict[str, Any]:
-    """Return the content of the ready file.
+    """Return the JSON content of `--ready-file`, which gives scripts a dev cluster's addresses and
+    process ids.
 
     `pid` is null for a broker that is not running. `down` is the reason why a broker is not started
     or restarted, and null for the others. `bootstrap` has all brokers, since a client tries one
-    after another. `client_configs` has the files of a secure cluster's users.
+    after another. `client_configs` has the client settings file of each user of a `--secure`
+    cluster.
 
-    `urls` are the services' addresses. `console` is null if its extra is not installed,
-    `schema_registry` without `--registry`, and `store` without `--store`.
+    `urls` has the addresses of the web console and the schema registry. In the result, `console` is
+    null if its Python extra is not installed, `schema_registry` is null without `--registry`, and
+    `store` is null without `--store`.
     """
     return {
         "bootstrap": plan.bootstrap,
@@ -54,7 +57,8 @@ def document(
 
 
 def write(path: Path, content: dict[str, Any]) -> None:
-    """Replace the ready file atomically, so that a reader sees the old content or the new."""
+    """Write the JSON file of `quorate dev --ready-file` atomically, so that a script never reads a
+    partial one."""
     temporary = path.with_name(f".{path.name}.{os.getpid()}")
     temporary.write_text(json.dumps(content, indent=1) + "\n", encoding="utf-8")
     temporary.replace(path)

@@ -1,4 +1,5 @@
-"""The console uses this module to send the commands of `controls` to `quorate dev`."""
+"""The web console uses this module to ask `quorate dev` to kill, pause or restart a broker.
+`cli.dev.controls` defines the commands."""
 
 from __future__ import annotations
 

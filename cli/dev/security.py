@@ -54,7 +54,11 @@ def client_settings(plan: DevPlan, user: str) -> dict[str, str]:
 
 
 def prepare(plan: DevPlan) -> tuple[FirstUser, ...]:
-    """Create the security files if needed, and return the users and ACLs for formatting a voter."""
+    """Create the certificates and client settings of `quorate dev --secure`, unless they exist.
+
+    Return the SCRAM credentials and ACLs with which the data directories of the initial voters are
+    formatted.
+    """
     folder = directory(plan)
     if not folder.exists():
         if any(broker.formatted for broker in plan.brokers):
@@ -85,7 +89,8 @@ def prepare(plan: DevPlan) -> tuple[FirstUser, ...]:
 
 
 def _set_addresses(file: Path, bootstrap: str) -> None:
-    """Put the brokers' addresses into a client's file. Those of earlier releases have none."""
+    """Set `bootstrap.servers` in a client settings file, if it is outdated or missing. Files that
+    older releases wrote do not have it."""
     lines = files.read_text(file, files.CLIENT_SETTINGS, latin1=True).splitlines()
     others = [line for line in lines if line.partition("=")[0].strip() != ADDRESSES]
     wanted = f"{ADDRESSES}={bootstrap}"
@@ -99,7 +104,11 @@ def _set_addresses(file: Path, bootstrap: str) -> None:
 
 
 def _make(plan: DevPlan, folder: Path) -> None:
-    """Create the directory with all its files at once: a run that is killed leaves none."""
+    """Create `folder` with the dev cluster's certificates and its users' client settings.
+
+    The files are written to a temporary directory that is then renamed, so that a killed process
+    never leaves `folder` incomplete.
+    """
     from cli.dev.certificates import Authority
     from raftlog.host.mesh import node_uri
 

@@ -31,7 +31,8 @@ _UNSET: Final = (
     BOOTSTRAP_VARIABLE,
     registries.VARIABLE,
 )
-"""These variables are cleared for a service, because the user's may point to another cluster."""
+"""These environment variables are cleared for the console and the schema registry of a dev cluster,
+because the user's values may point to another cluster."""
 
 
 @dataclass
@@ -42,17 +43,19 @@ class Service:
     """
 
     name: str
-    """This names the service's field in the ready file, and its log file."""
+    """This is the service's name, such as `console`. It names the service's log file, and the key
+    of its URL in the JSON of `--ready-file`."""
     port: int
-    """A free port is used instead if this is 0, or if it is taken and `option` is not set."""
+    """This is the TCP port to listen on. A free port is picked instead if this is 0, or if the port
+    is taken and the user did not choose it explicitly."""
     words: Sequence[str]
     """These are the command's arguments after `quorate`."""
     descriptors: Sequence[int] = ()
     """The process inherits these file descriptors besides its listening socket."""
     scheme: str = "http"
     option: str = ""
-    """If the user chose the port explicitly, this names the option, and a taken port is an
-    error."""
+    """This is the command-line option with which the user chose the port, or empty if it is a
+    default. If it is set, a port that is in use is an error."""
     listener: socket.socket = field(init=False)
     taken_port: int | None = field(init=False, default=None)
     """If the wanted port was taken and another one is used, this is the wanted port."""
@@ -83,8 +86,8 @@ class Service:
         )
 
     def refuse(self, sentence: str) -> None:
-        """Respond with 503 and this message to the clients that wait for a process that has
-        failed."""
+        """Respond with HTTP 503 and this message to all connections that are queued on the
+        service's port, after the service's process has failed."""
         self.listener.setblocking(False)
         head = "HTTP/1.1 503 Service Unavailable\r\nContent-Type: text/plain; charset=utf-8\r\n"
         head += "X-Content-Type-Options: nosniff\r\nConnection: close\r\n"
@@ -104,8 +107,11 @@ class Service:
 
 
 def wanted_port(plan: DevPlan, chosen: int | None, usual: int) -> int:
-    """Return the port that the user chose, or else `usual` for the default cluster and 0 for
-    others."""
+    """Return the port for a dev cluster's console or schema registry.
+
+    That is `chosen` if the user gave one. Otherwise it is `usual` if the cluster is on the default
+    Kafka port, and 0 (any free port) if not.
+    """
     if chosen is not None:
         return chosen
     return usual if plan.is_default else 0
@@ -117,9 +123,11 @@ def target_words(plan: DevPlan) -> list[str]:
 
 
 def console(plan: DevPlan, controls: int, registry_url: str | None, port: int | None) -> Service:
-    """Define the console's service, which gets no user's password.
+    """Return the `Service` that runs the web console of a dev cluster. Its command line has no
+    Kafka credentials, so users log in with their own.
 
-    `controls` is the descriptor of the console's end of the socket pair in `cli.dev.controls`.
+    `controls` is the file descriptor of the socket over which the console asks `quorate dev` to
+    kill or restart brokers.
     """
     settings: Mapping[str, str] = {}
     if plan.secure:

@@ -53,16 +53,18 @@ class Supervisor:
         services: Sequence[Service] = (),
         commands: socket.socket | None = None,
     ) -> None:
-        """Prepare to supervise the plan's brokers.
+        """Prepare to supervise the broker processes of the dev cluster that `plan` describes.
 
-        `refused` maps brokers that must not be started to the reason. `started` has the processes
-        that already run. `commands` is the socket on which the console sends `controls`.
+        `refused` maps the ids of brokers that must not be started to the reason. `started` has the
+        processes that already run. `commands` is the socket on which the web console asks to kill,
+        pause or restart brokers.
         """
         self.services = services
         self._commands = commands
         self._running: dict[int, trio.CancelScope] = {}
         self._wanted: dict[int, trio.Event] = {}
-        """Setting a broker's event starts that broker again after it was stopped."""
+        """This maps each broker's id to an event that is set to start the broker again after it has
+        been stopped."""
         self._paused: set[int | None] = set()
         """These are the pids of the brokers that were paused with SIGSTOP."""
         self._plan = plan
@@ -90,7 +92,8 @@ class Supervisor:
         return dict(self._down)
 
     def document(self) -> dict[str, Any]:
-        """Return the current content of the ready file."""
+        """Return the dev cluster's current addresses and process ids, as they are written to
+        `--ready-file`."""
         urls = {service.name: service.url for service in self.services}
         return ready.document(self._plan, self.pids, self._down, urls)
 
@@ -107,11 +110,13 @@ class Supervisor:
     async def run(
         self, on_ready: Callable[[], None], prepare: Callable[[], None] | None = None
     ) -> None:
-        """Run the cluster until `stop`, and call `on_ready` once it is ready.
+        """Run the dev cluster until `stop` is called, and call `on_ready` once it is ready for
+        clients.
 
-        Before that, `prepare` runs in a thread, as a client of the brokers and the services.
-        Brokers that do not start are left out while the others are a majority of the voters. Raises
-        Failed if the cluster does not become ready, or if no broker is left.
+        `prepare` runs in a thread just before `on_ready`, and can already connect to the brokers,
+        for example to create topics. Brokers that do not start are left out, as long as a majority
+        of the voters remains. Raises Failed if the cluster does not become ready, or if no broker
+        is left.
         """
         self._need_majority()
         if self._failure is not None:
@@ -164,8 +169,8 @@ class Supervisor:
             await trio.lowlevel.checkpoint()
 
     def _expected(self) -> dict[int, Address]:
-        """Return the addresses of the brokers that must become ready: all that were not given
-        up."""
+        """Return the Kafka addresses, by id, of the brokers to wait for at startup: all except
+        those that are no longer started or restarted."""
         return {b.id: b.kafka for b in self._plan.brokers if b.id not in self._down}
 
     def _need_majority(self) -> None:
@@ -187,7 +192,8 @@ class Supervisor:
         self._scope.cancel()
 
     async def _keep(self, broker: BrokerPlan) -> None:
-        """Run one broker, with restarts. When it has stopped, it waits for `controls.START`."""
+        """Run one broker's process, with automatic restarts. If it is stopped for good, wait until
+        the web console asks to start it, and then run it again."""
         while True:
             wanted = self._wanted[broker.id] = trio.Event()
             self._down.pop(broker.id, None)
@@ -214,7 +220,8 @@ class Supervisor:
         return process or processes.start(broker.log, command)
 
     async def _offer(self, service: Service) -> None:
-        """Start the service's process whenever a client connects and there is none."""
+        """Start an HTTP service (the console or the schema registry) on demand: whenever a client
+        connects to its port and its process is not running."""
         log = self._plan.log_of(service.name)
         while True:
             await trio.lowlevel.wait_readable(service.listener)
@@ -244,8 +251,8 @@ class Supervisor:
                 commands.send(json.dumps(self.states()).encode())
 
     def control(self, command: str, broker: int) -> None:
-        """Apply one of `controls.COMMANDS` to a broker. A killed broker stays down until
-        `START`."""
+        """Pause, resume, kill, start or restart a broker, as the web console requests. A killed
+        broker is not restarted automatically."""
         kept = self._kept[broker]
         self._say(f"console: {command} broker {broker}")
         if command == controls.PAUSE:
@@ -285,9 +292,11 @@ class Supervisor:
         self._publish()
 
     def _publish(self) -> None:
-        """Write the ready file with the current processes, once the cluster is ready.
+        """Write the dev cluster's addresses and current process ids to `--ready-file`, if the
+        cluster is ready.
 
-        A full disk delays it until the next change; the brokers are not affected.
+        A failed write, as on a full disk, is only reported. It is tried again when the processes
+        next change, and does not affect the brokers.
         """
         file = self._options.ready_file
         if file is None or not self._serving:
@@ -310,10 +319,11 @@ def _listed_by(network: Network, address: Address) -> frozenset[int]:
 async def _wait_until_serving(
     wanted: Callable[[], Mapping[int, Address]], client_settings: Mapping[str, str]
 ) -> None:
-    """Return once each of the wanted brokers lists them all: the controller has registered them.
+    """Wait until every broker in `wanted()` lists all of those brokers in its metadata, which shows
+    that the controller has registered them.
 
-    `wanted` is called each time, so that a broker that fails to start is no longer waited for.
-    There is no time-out here: the caller sets it.
+    `wanted` is called for each poll, so that a broker that fails to start is no longer waited for.
+    The caller must set a timeout.
     """
     network = connecting.network(Target((), ASK_TIMEOUT_S, tuple(client_settings.items())))
     # No event to wait for: only polling shows that another process is ready.

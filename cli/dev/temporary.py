@@ -1,8 +1,9 @@
-"""Create temporary directories for dev clusters, and remove those that killed runs left behind.
+"""Create temporary directories for dev clusters, and remove those that killed `quorate dev`
+processes left behind.
 
-A run holds a lock on a file in its directory. When the process is killed the kernel releases the
-lock, and the next run removes directories whose file is unlocked. A directory that is kept on
-purpose, for its logs or as --data-dir, has no such file.
+Each process holds a lock on a file in its directory. When it is killed the kernel releases the
+lock, and the next `quorate dev` removes the directories whose file is unlocked. A directory that is
+kept on purpose, for its logs or as --data-dir, has no lock file.
 """
 
 from __future__ import annotations
@@ -24,7 +25,8 @@ BROKER_LOCKS = f"broker-*/data/{LOCK_NAME}"
 
 @contextmanager
 def locked_directory() -> Iterator[Path]:
-    """Create a temporary directory and hold its lock during the block. The caller removes it."""
+    """Create a temporary directory for a dev cluster, and yield it while holding a file lock that
+    marks it as in use. The caller must remove the directory."""
     directory = Path(tempfile.mkdtemp(prefix=PREFIX))
     # Locked first and renamed then, so that no other process sees it unlocked.
     draft = directory / f".{LOCK_FILE}"
@@ -45,7 +47,8 @@ def keep(directory: Path) -> None:
 
 
 def remove_abandoned() -> list[Path]:
-    """Remove and return the directories of this user's killed runs."""
+    """Remove the temporary directories that this user's killed `quorate dev` processes left behind,
+    and return their paths."""
     return [each for each in _all() if _remove_if_abandoned(each)]
 
 

@@ -24,23 +24,37 @@ class Alert(NamedTuple):
     section: str
     """This is the anchor of the alert's section in the troubleshooting page."""
     for_one_job: str = ""
-    """This query also fires the alert, but only in rules for a named job, which is known to be
-    ours."""
+    """This additional PromQL condition also fires the alert, but only in rules that are generated
+    for one named Prometheus job.
+
+    It uses generic metrics such as `up`, which would otherwise also match jobs that are not
+    quorate.
+    """
 
 
 def _rises(counter: str) -> str:
-    """Return a query for a counter that has risen, or has just appeared, which `increase`
-    misses."""
+    """Return a PromQL query that matches if a counter has increased in the last 15 minutes.
+
+    It also matches a series that first appeared in that time, which `increase` alone would miss.
+    """
     return f"increase({counter}{{}}[15m]) > 0 or ({counter}{{}} unless {counter}{{}} offset 15m)"
 
 
 def _has_vanished(metric: str) -> str:
-    """Return a query for jobs that lost a metric within a day. `up` may vanish with the target."""
+    """Return a PromQL query for the Prometheus jobs that exported `metric` within the last day, but
+    no longer do.
+
+    Testing `up == 0` is not enough, because `up` disappears too when a scrape target is removed.
+    """
     return f"group by (job) (last_over_time({metric}{{}}[1d])) unless on (job) {metric}{{}}"
 
 
 def _in_store(query: str) -> str:
-    """Restrict a query to quorate's store. A real etcd has the same metrics, and its own alerts."""
+    """Restrict a PromQL query to the instances that run quorate's key-value store.
+
+    The store exports etcd's metric names, so the query would otherwise also match a real etcd,
+    which has its own alerts.
+    """
     return f"({query}) and on (job, instance) quorate_store_feature_level{{}}"
 
 

@@ -32,10 +32,11 @@ class Dashboard(NamedTuple):
 
     title: str
     marker: str
-    """The dashboard offers the jobs that have this metric."""
+    """This names a metric. The dashboard's `job` drop-down lists the Prometheus jobs that export
+    it."""
     filters: Mapping[str, str]
-    """This maps each further label that the viewer can filter by to a metric that has its
-    values."""
+    """This defines the dashboard's drop-down filters other than `job`. It maps each label to the
+    metric from which Grafana gets that label's values."""
     rows: Mapping[str, tuple[Panel, ...]]
 
 
@@ -73,8 +74,11 @@ def _top(query: str) -> str:
 
 _ACTIVE: Final = "max(quorate_brokers_active{})"
 _UP: Final = f"(count(quorate_brokers_active{{}}) < {_ACTIVE} or {_ACTIVE} or vector(0))"
-"""This counts the brokers that are up. Without a controller none is fenced, so scrapes count
-too."""
+"""This PromQL query counts the brokers that are up, as the lower of two numbers: the unfenced
+brokers, and the brokers that Prometheus can scrape.
+
+The first alone would be wrong during an outage, because without a controller no broker gets fenced.
+"""
 _REGISTERED: Final = _last_known("quorate_brokers_active", "quorate_brokers_fenced")
 _PARTITIONS: Final = _last_known("quorate_cluster_partitions")
 _LEADERLESS: Final = (
@@ -369,8 +373,10 @@ def _panels(dashboard: Dashboard) -> list[dict[str, Any]]:
 
 
 def _thresholds(*colors: tuple[str, int | None]) -> dict[str, Any]:
-    """Build color thresholds. Grafana uses the first color for missing data, so it is never
-    green."""
+    """Build a Grafana panel's thresholds from pairs of a color and the value at which it begins.
+
+    Grafana also uses the first color when data is missing, so callers must not make that one green.
+    """
     return {"mode": "absolute", "steps": [{"color": c, "value": value} for c, value in colors]}
 
 

@@ -1,6 +1,7 @@
 """These helpers are shared by the PromQL queries of alerts and dashboards.
 
-Every metric in a query has braces, even empty ones, so that `of_job` can insert a matcher.
+Every metric in a query must be written with braces, as in `up{}`, so that the function `of_job` can
+insert a `job="..."` matcher.
 """
 
 from __future__ import annotations
@@ -9,7 +10,8 @@ import json
 from typing import Final
 
 BROKER: Final = "instance, broker"
-"""Both labels are needed to tell brokers apart, because several workers share an instance."""
+"""Queries group by these two Prometheus labels to get one series per broker. `instance` alone is
+not enough, because several brokers on one machine can share a metrics port."""
 OUTAGES: Final = "writes_refused|no_group_coordinator|shared_address"
 """These causes of `quorate_health_warnings` mean that clients' requests fail."""
 

@@ -99,8 +99,12 @@ def format_directory(
 
 
 def _check_for_metadata(wanted: Properties) -> None:
-    """Raise ValueError if the first controller could not write these properties to the metadata
-    log."""
+    """Raise ValueError if the cluster id or the voters in `wanted` would be invalid as metadata
+    records.
+
+    A new cluster's first controller has to write both to the metadata log, so they are checked
+    before the directory is formatted.
+    """
     try:
         check_record(ClusterCreated(wanted.cluster_id, 1))
         check_record(VotersSet(tuple([voter.node_id for voter in wanted.voters])))

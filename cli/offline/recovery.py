@@ -1,4 +1,5 @@
-"""`quorate cluster recover` lists a stopped broker's replicas, compares them, and forces one.
+"""`quorate cluster recover` lists a stopped broker's replicas, compares them with those of other
+surviving brokers, and forces an unclean recovery.
 
 Forcing makes a surviving replica (a *copy*) the only voter of a Raft group that has lost its
 majority.
@@ -86,15 +87,21 @@ class GroupSelection:
 
 
 def _goes_with_the_metadata(copy: LocalReplica) -> bool:
-    """Return whether `--metadata` selects a replica: the metadata, and the store unless damaged.
+    """Return whether the option `--metadata` selects this replica for recovery.
 
-    A damaged replica of the store must not prevent the recovery.
+    It selects the replica of the cluster metadata, and that of the key-value store unless it is
+    damaged. A damaged replica of the store must not prevent the recovery of the metadata.
     """
     return copy.group == METADATA_GROUP or (copy.group == STORE_GROUP and not copy.offline)
 
 
 def _is_spared(each: ReplicaComparison, me: ReplicaId) -> bool:
-    """Return whether to skip the store: it has a majority, or this replica is empty or no voter."""
+    """Return whether this replica belongs to the key-value store and should be left out of a forced
+    recovery.
+
+    That is so if a majority of the store's voters survives, or if the replica is empty or not a
+    voter.
+    """
     copy = each.copy
     return copy.is_store and (each.majority or not copy.last.index or not copy.votes(me))
 
@@ -111,10 +118,12 @@ class RecoverySession(NamedTuple):
     """These are the settings from the broker's configuration file."""
 
     def recover(self, choice: GroupSelection, reports: Sequence[Path], digits: bytes) -> None:
-        """List the replicas, show the plan for the selected ones, or execute it if `choice.forced`.
+        """Run `quorate cluster recover`: list the directory's replicas, and show how the selected
+        ones would become sole voters. With `choice.forced`, make that change.
 
-        `reports` are the other survivors' JSON reports to compare with. `digits` are 8 random bytes
-        for the recovery id.
+        `reports` are files with this command's JSON output from other surviving brokers, whose
+        replicas are compared with the local ones. `digits` are 8 random bytes, from which a unique
+        id for this recovery is made.
         """
         fs = OsFileSystem(self.data)
         here = recover.examine(fs, self.part_bytes)
@@ -186,8 +195,12 @@ class RecoverySession(NamedTuple):
         )
 
     def follow(self, path: Path, *, forced: bool) -> None:
-        """Show or apply the changes that another broker's recovery, reported in `path`, requires
-        here."""
+        """Adapt this broker's data directory to a forced recovery that was run on another broker,
+        so that the two can form a cluster again.
+
+        `path` is the JSON report of that recovery. Unless `forced` is true, the changes are only
+        shown.
+        """
         fs = OsFileSystem(self.data)
         leader = read_report(path)
         here = recover.examine(fs, self.part_bytes)
@@ -210,8 +223,12 @@ def refuse_comparison(
     accept_worse: bool,
     noun: str = "broker",
 ) -> None:
-    """Raise PreconditionFailed if forcing would lose data needlessly, or could create two
-    leaders."""
+    """Raise PreconditionFailed if the comparison with other surviving replicas shows that the local
+    replica should not be forced to become the sole voter.
+
+    That is so if a majority survives, or if another replica has a newer log and `accept_worse` is
+    false. Among equal replicas, only one is allowed, since forcing two would create two leaders.
+    """
     for each in compared:
         if each.majority and others:
             nodes = ", ".join(str(replica.node) for replica in each.present)
@@ -235,7 +252,8 @@ def refuse_comparison(
 
 
 def read_report(path: Path) -> RecoveryReport:
-    """Read another survivor's recovery report from a file. Raises Invalid if it is not a report."""
+    """Read a file with the JSON output of the recovery command on another surviving broker. Raises
+    Invalid if the file has anything else."""
     try:
         return recover.decode_report(files.read_text(path, files.REPORT), str(path))
     except Misconfigured as error:

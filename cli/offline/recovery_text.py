@@ -42,9 +42,10 @@ def show(
     compared: Sequence[ReplicaComparison],
     report: str | None,
 ) -> None:
-    """Print the directory's replicas, the comparisons, the plan and the next steps.
+    """Print the text output of `quorate cluster recover`: the directory's replicas, how they
+    compare with other brokers' replicas, what the recovery changes, and what to do next.
 
-    `report` names the file that was written if the plan was executed, and is None for a dry run.
+    `report` is the path of the report file that the recovery wrote, or None for a dry run.
     """
     _show_directory(data, here)
     for each in compared:
@@ -142,7 +143,8 @@ def _compared_line(each: ReplicaComparison) -> str:
 
 
 def _show_copies(plan: Forced, me: ReplicaId, *, done: bool) -> None:
-    """Print a paragraph for each forced Raft group, and then the warnings that apply to all."""
+    """Print a paragraph for each Raft group whose local replica becomes its only voter, and then
+    the warnings about lost and uncommitted writes."""
     echo()
     for copy, term in zip(plan.copies, plan.terms, strict=True):
         if not copy.alone(me):
@@ -198,7 +200,8 @@ def _show_salvage(data: Path, salvage: Salvage, me: ReplicaId, *, done: bool) ->
 
 
 def _show_left_out(here: ExaminedDirectory, plan: Forced) -> None:
-    """Print groups that lose their majority too, but are not selected."""
+    """Warn of Raft groups that the operator did not select for recovery, although they have no
+    majority either without the brokers that are declared lost."""
     gone = set(plan.properties.abandoned)
     forced = {copy.group for copy in plan.copies}
     names = [
@@ -260,7 +263,8 @@ def _format_command(properties: Properties) -> list[str]:
 def followed(
     here: ExaminedDirectory, plan: Following, leader: RecoveryReport, *, done: bool
 ) -> dict[str, Any]:
-    """Return the outcome of `--follow` as a JSON object."""
+    """Return the JSON output of `quorate cluster recover --follow`, which adapts this data
+    directory to a forced recovery that was run on another broker."""
     return {
         "followed": done,
         "node_id": here.properties.node_id,
@@ -275,7 +279,8 @@ def followed(
 def show_followed(
     here: ExaminedDirectory, plan: Following, leader: RecoveryReport, *, done: bool
 ) -> None:
-    """Print the outcome of `--follow` as text."""
+    """Print the text output of `quorate cluster recover --follow`, which adapts this data directory
+    to a forced recovery that was run on another broker."""
     properties = plan.properties
     will = "now" if done else "would from then on"
     echo(f"Broker {here.properties.node_id} {will}:")

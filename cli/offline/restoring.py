@@ -24,8 +24,11 @@ Run this with the same name on the restored directory of EVERY broker, before yo
 def restore_directory(
     data: Path, name: str, *, part_bytes: int, wall_ms: int, forced: bool, output: str
 ) -> None:
-    """Show how a restored directory would be prepared, or do it if `forced`. The caller locks
-    it."""
+    """Prepare a data directory that was restored from a disk snapshot, so that its broker can
+    start. Unless `forced` is true, only show what would change.
+
+    `name` is the operator's name for this restore. The caller must hold the directory's lock.
+    """
     if not name.strip() or not name.isprintable() or len(name) > NAME_CHARACTERS_MAX:
         raise Invalid(
             f"--restored-as needs a name of 1 to {NAME_CHARACTERS_MAX} printable characters, such "

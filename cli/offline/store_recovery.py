@@ -1,4 +1,5 @@
-"""`quorate meta recover` makes a surviving replica the only voter of the key-value store."""
+"""`quorate meta recover` makes a surviving replica the only Raft voter of the key-value store,
+after a majority of its members is permanently lost."""
 
 from __future__ import annotations
 
@@ -41,9 +42,11 @@ def recover_store(
     digits: bytes,
     output: str,
 ) -> None:
-    """Show the plan for recovering the key-value store, or execute it if `choice.forced`.
+    """Make the key-value store's replica in the directory `data` its only voter if `choice.forced`
+    is true, and otherwise only show what would change.
 
-    The caller must have locked the directory. `digits` are 8 random bytes for the recovery id.
+    The caller must have locked the directory. `digits` are 8 random bytes, from which a unique id
+    for this recovery is made.
     """
     fs = OsFileSystem(data)
     here = recover.examine(fs, part_bytes)
@@ -72,8 +75,12 @@ def recover_store(
 
 
 def _is_usable(copy: LocalReplica, here: ExaminedDirectory) -> bool:
-    """Return whether the replica has data and a vote. Any other only gets a report, for
-    --compare."""
+    """Return whether the key-value store could be recovered from this replica, because it has log
+    entries and is a voter.
+
+    For any other replica, the command still prints its JSON report, so that other survivors can use
+    it with --compare.
+    """
     return bool(copy.last.index) and copy.votes(here.properties.replica)
 
 

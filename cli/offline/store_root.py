@@ -18,7 +18,11 @@ from raftlog.errors import CannotSave
 
 
 def leave_new_password(data: Path, ask: Callable[[str], str], *, dry_run: bool) -> None:
-    """Prompt for root's new password, and write its hash into a broker's locked data directory."""
+    """Prompt for a new password for the key-value store's user `root`, and write its hash to a file
+    in a stopped broker's data directory.
+
+    The broker applies the password after its next start. The caller must hold the directory's lock.
+    """
     fs = OsFileSystem(data)
     _require_root_with_password(fs)
     if dry_run:

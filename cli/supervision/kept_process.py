@@ -42,11 +42,14 @@ class KeptProcess:
         on_change: Callable[[], None] = lambda: None,
         last_lines: Callable[[], str] = lambda: "",
     ) -> None:
-        """Prepare to run the process that `start` launches.
+        """Prepare to supervise the process that calling `start` launches.
 
-        A `policy` of None disables restarts. Setting `hurry` cuts the grace period short.
-        `on_change` is called when `pid` has changed, and the result of `last_lines` is appended to
-        the report of an exit.
+        - `policy` decides about restarts, and None disables them.
+        - At a stop, the process gets SIGKILL `grace_s` seconds after SIGTERM, or as soon as the
+          event `hurry` is set.
+        - `on_change` is called whenever the process starts or exits.
+        - `say` prints messages, and the text from `last_lines` is appended to the message about an
+          exit.
         """
         self._name = name
         self._start = start
@@ -74,7 +77,10 @@ class KeptProcess:
             self._process.send_signal(number)
 
     async def run(self) -> GivenUp:
-        """Keep the process running until cancelled, or return why it is no longer restarted."""
+        """Start the process, and restart it whenever it exits, until this task is cancelled.
+
+        If restarts are disabled or given up, return the reason and the last exit status.
+        """
         while True:
             started = trio.current_time()
             status = await self._run_once()

@@ -24,10 +24,11 @@ def start(
     environment: Mapping[str, str] | None = None,
     inherited: Sequence[int] = (),
 ) -> subprocess.Popen[bytes]:
-    """Start a broker or a service, with a pipe as its standard input. Closing the pipe stops it.
+    """Start a child process, such as a broker, with a pipe as its standard input. `command` is
+    expected to exit when that pipe closes.
 
-    Its output is appended to `log`, or goes where this process's does if that is None. `inherited`
-    lists the file descriptors that it gets.
+    The child's output is appended to the file `log`, or goes to this process's output if that is
+    None. `inherited` lists the file descriptors that the child inherits.
     """
     if log is None:
         return _start(command, environment, None, inherited)

@@ -9,7 +9,8 @@ from raftlog.backoff import pause_after
 AT_ONCE_S = 5.0
 """A broker that exits by itself within this time counts as a failed start."""
 STABLE_S = 60.0
-"""A broker that ran this long has its counters reset."""
+"""If a broker ran for this many seconds before it exited, its counts of restarts and failed starts
+are reset to zero."""
 FAILED_STARTS_MAX = 2
 RESTARTS_MAX = 20
 DELAY_MIN_S = 0.2
@@ -24,7 +25,8 @@ class RestartPolicy:
     restarts: int = 0
     failed_starts: int = 0
     reason: str = ""
-    """After `died` has returned None, this explains why the broker is not restarted."""
+    """This explains why the broker is no longer restarted. It is empty until the method `died`
+    decides to give up."""
 
     def died(self, uptime_s: float, *, killed: bool) -> float | None:
         """Count an exit, and return the seconds to wait before the restart, or None to give up.

@@ -18,7 +18,11 @@ _moving: Final = threading.Lock()
 
 
 class TerminalLoan:
-    """This lends the terminal on demand to one child process, which must lead its process group."""
+    """This makes a background child process the terminal's foreground job when it tries to use the
+    terminal, for example to prompt for a password.
+
+    The child must be the leader of its own process group.
+    """
 
     def __init__(self, process: subprocess.Popen[bytes]) -> None:
         self._process = process
@@ -57,7 +61,8 @@ class TerminalLoan:
 
 
 def _move(owner: int, group: int) -> bool:
-    """Give the terminal to a group, if the group `owner` has it."""
+    """Make `group` the terminal's foreground process group, but only if `owner` is that now. Return
+    whether it was changed."""
     before = signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTTOU])
     try:
         with _moving, suppress(OSError), open(os.ctermid(), "rb", buffering=0) as terminal:

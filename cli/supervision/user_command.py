@@ -1,8 +1,10 @@
-"""Run a user's command under a lock, and stop it and all its descendants before the lock expires.
+"""Run a user's command for `quorate meta lock` or `quorate queue work`, and stop it and all its
+descendants before the distributed lock or the message's lock expires.
 
-Descendants are found by an inherited marker, as `quorate jepsen` finds the processes of a node. A
+Descendants are found by a *marker*: a unique number that child processes inherit (on Linux, as an
+otherwise unused resource limit). `quorate jepsen` finds a node's processes in the same way. A
 process group would not do: a separate group would take the terminal from the command, and
-`timeout`, `setsid` and shells leave it.
+`timeout`, `setsid` and shells leave their group.
 """
 
 from __future__ import annotations
@@ -27,11 +29,12 @@ from raftlog import system
 
 TERMINATE_AT: Final = 0.2
 KILL_AT: Final = 0.05
-"""A command gets SIGTERM, and then SIGKILL, when only these shares of its lock's time are left."""
+"""A command gets SIGKILL when only this fraction of its lock's duration is left before the lock
+expires. It gets SIGTERM earlier, at the fraction `TERMINATE_AT`."""
 LOOK_S: Final = 0.025
 FEW_THREADS: Final = 64
-"""With more threads than this, each polls its command less often, and without an exit
-descriptor."""
+"""Up to this many threads can each wait for a command's exit on a pidfd. With more threads, they
+only poll their commands, and less often the more there are."""
 _HARMLESS: Final = "CHLD CONT INFO PIPE STOP TSTP TTIN TTOU URG WINCH XFSZ"
 _BEYOND_HELP: Final = "BUS FPE ILL KILL SEGV SYS TRAP"
 _NO_PROCESS: Final = 2**31 - 1
@@ -42,9 +45,11 @@ def _new_marker() -> int:
 
 
 class ProcessMarkers:
-    """This marks commands so that one reaper process can kill them if this process is killed.
+    """This makes sure that users' commands are killed even if this process is killed.
 
-    Several threads may share an instance.
+    It gives each command a marker (a unique number that the command's processes inherit), and runs
+    one helper process, the reaper, that kills the marked processes when this process exits. Several
+    threads may share an instance.
     """
 
     def __init__(self) -> None:
@@ -56,8 +61,12 @@ class ProcessMarkers:
 
     @contextmanager
     def reaped(self) -> Iterator[int]:
-        """Yield a marker for one command, which is killed if the block raises or this process
-        dies."""
+        """Yield a new marker (a number that one command's processes inherit) for the duration of a
+        `with` block.
+
+        The marked processes are killed if the block raises an exception, or if this process dies
+        during it.
+        """
         number = _NO_PROCESS - next(self._numbers) % 2**30  # No group has it: the marker counts.
         self._tell(self._running.add, number)
         try:
@@ -74,21 +83,31 @@ class ProcessMarkers:
             self._reaper.keep(self._running)
 
     def close(self) -> None:
-        """Stop the reaper, and kill the commands that still run."""
+        """Stop the helper process that watches over the users' commands, and kill the commands that
+        still run."""
         self._reaper.close()
 
 
 @contextmanager
 def reaped_marker() -> Iterator[int]:
-    """Yield a marker for a single command, as `ProcessMarkers.reaped` does, with its own reaper."""
+    """Yield a marker (a number that one command's processes inherit) for the duration of a `with`
+    block.
+
+    The marked processes are killed if the block raises an exception or this process dies. Each call
+    starts a helper process for that, so use `ProcessMarkers` to run many commands.
+    """
     with closing(ProcessMarkers()) as markers, markers.reaped() as marker:
         yield marker
 
 
 @contextmanager
 def on_ending_signals(callback: Callable[[int], None]) -> Iterator[None]:
-    """Call `callback` for signals that would terminate this process. What `nohup` ignores stays
-    so."""
+    """During a `with` block, call `callback` with the signal's number when a signal arrives that
+    would otherwise terminate this process.
+
+    Signals that are ignored, such as SIGHUP under `nohup`, stay ignored, except for SIGINT and
+    SIGTERM.
+    """
     others = {getattr(signal, f"SIG{name}", 0) for name in f"{_HARMLESS} {_BEYOND_HELP}".split()}
     with ExitStack() as stack:
         for number in signal.valid_signals() - others:
@@ -100,10 +119,11 @@ def on_ending_signals(callback: Callable[[int], None]) -> Iterator[None]:
 
 
 class UserCommand:
-    """This runs a user's command, and stops it on request or before its lock expires.
+    """This runs a user's command that is protected by an expiring lock, such as a lease in the
+    key-value store. It stops the command on request, or before the lock expires.
 
-    One thread must keep calling `is_over` or `wait`, which send the signals. Processes that a
-    command leaves running when it exits by itself are left alone, since its job may be to start a
+    One thread must keep calling `is_over` or `wait`, which send the signals. If the command exits
+    by itself, any processes that it leaves running are left alone, since its job may be to start a
     service.
     """
 
@@ -119,9 +139,10 @@ class UserCommand:
     ) -> None:
         """Start the command, passing `options` to Popen. Raises OSError if it cannot be started.
 
-        `lock_left` returns the share of the lock's time that is left. `grace_s` is the time between
-        SIGTERM and SIGKILL. While the lock holds and `is_urgent` is false, that time only begins
-        when the command itself has exited.
+        `lock_left` returns the fraction of the lock's duration that remains before it expires. Once
+        `should_stop()` is true, the command's processes get SIGTERM, and SIGKILL `grace_s` seconds
+        later. While the lock is valid and `is_urgent()` is false, those seconds only begin when the
+        command's main process has exited.
         """
         self._lock_left = lock_left
         self._should_stop = should_stop

@@ -1,7 +1,8 @@
-"""The machine's admin port serves /metrics, /livez, /readyz and /can-stop for all its workers.
+"""Serve one admin port with /metrics, /livez, /readyz and /can-stop for all the brokers (*workers*)
+that `broker.workers` runs on this machine.
 
 Every worker has an admin port of its own on loopback. All are queried at once, with the timeout
-`WORKER_S`, which is shorter than Prometheus's usual one.
+`WORKER_S`, which is shorter than Prometheus's usual scrape timeout.
 """
 
 from __future__ import annotations
@@ -31,7 +32,8 @@ LABEL = "broker"
 
 
 class MachineEndpoints:
-    """This serves the machine's admin port by combining the responses of its workers."""
+    """This serves one admin port for all the broker processes on this machine, by combining the
+    responses of their own admin ports."""
 
     def __init__(self, workers: Sequence[BrokerWorker]) -> None:
         self._workers = workers
@@ -53,7 +55,12 @@ class MachineEndpoints:
         return text_answer(404, f"there are {', '.join(PATHS)}, {stopping.PATH}\n")
 
     async def _can_stop(self, request: http.HttpRequest) -> AdminResponse:
-        """Forward `/can-stop` to one worker, which answers for all, since they stop together."""
+        """Answer `/can-stop`, which asks whether the cluster stays available if this machine is
+        stopped.
+
+        The request is forwarded to one of the machine's brokers, with the ids of all of them, since
+        they stop together.
+        """
         others = [f"{stopping.WORKER}={worker.node}" for worker in self._workers]
         path = f"{stopping.PATH}?{'&'.join(filter(None, [request.query, *others]))}"
         kind = http.JSON if http.JSON in request.accept else http.PLAIN
@@ -75,7 +82,8 @@ class MachineEndpoints:
         return AdminResponse(200, kind, merged(own, pages, openmetrics=openmetrics))
 
     async def _reasons(self) -> list[str]:
-        """Return the reasons why workers of this machine are not ready for clients."""
+        """Return the reasons why broker processes on this machine are not ready for clients, or an
+        empty list if all are ready."""
         pages = await self._ask_all("/readyz", http.JSON)
         reasons = []
         for worker in self._workers:
@@ -105,11 +113,12 @@ class MachineEndpoints:
 
 
 def merged(own: Iterable[str], pages: Mapping[int, bytes], *, openmetrics: bool) -> Iterator[bytes]:
-    """Yield one metrics page in pieces: the lines `own`, then all workers' samples with their
-    label.
+    """Merge the Prometheus metrics of this machine's brokers into one response, and yield it in
+    chunks.
 
-    `pages` has each worker's page by node id. Prometheus requires all samples of a metric together,
-    below its type. So the pages are taken apart, and the samples are regrouped by metric.
+    The lines in `own` come first. `pages` has each broker's metrics by node id, and each sample
+    gets a label with that id. Prometheus requires all samples of a metric to follow its TYPE line,
+    so the samples are regrouped by metric.
     """
     texts: dict[str, list[str]] = {}
     for node, page in pages.items():

@@ -14,11 +14,13 @@ from raftlog import system
 
 MESSAGE_BYTES_MAX = 4096
 CHECKS_MAX = 3
-"""A worker hangs if it was silent for more checks than this."""
+"""A broker process counts as hung if it has sent no watchdog ping for more than this many of the
+supervisor's periodic checks in a row."""
 
 
 class NotificationSocket:
-    """This is the socket to which all workers send their notifications."""
+    """The supervisor receives sd_notify(3) messages, such as readiness and watchdog pings, from all
+    its broker processes on this socket."""
 
     def __init__(self) -> None:
         self._socket = system.NotifySocket()
@@ -37,9 +39,11 @@ class NotificationSocket:
 
 
 class WorkerWatchdog:
-    """Decides whether a worker hangs, from its pings and regular checks.
+    """This detects a hung broker process, by counting the supervisor's periodic checks since the
+    broker's last watchdog ping.
 
-    It counts checks instead of time: if the whole machine was suspended, no worker is blamed.
+    It counts checks instead of seconds, so that no broker counts as hung after the whole machine
+    was suspended.
     """
 
     def __init__(self) -> None:
@@ -50,12 +54,13 @@ class WorkerWatchdog:
         self._silent_checks = 0
 
     def restarted(self) -> None:
-        """Record that the worker has a new process, which is not watched before its first ping."""
+        """Record that the broker's process was restarted. It cannot count as hung until it has sent
+        its first watchdog ping."""
         self._silent_checks = None
 
     def hangs(self) -> bool:
-        """Count one periodic check, and return whether the worker was silent for too many in a
-        row."""
+        """Count one periodic check, and return whether the broker's process has sent no watchdog
+        ping for more than `CHECKS_MAX` checks in a row."""
         if self._silent_checks is None:
             return False
         self._silent_checks += 1

@@ -1,4 +1,5 @@
-"""Runs the workers of this machine until a signal arrives or none is left."""
+"""Supervise the broker processes (*workers*) that `broker.workers` runs on this machine, until a
+signal arrives or all have failed for good."""
 
 from __future__ import annotations
 
@@ -37,7 +38,8 @@ _VARIABLES = ("NOTIFY_SOCKET", "WATCHDOG_USEC", "WATCHDOG_PID")
 
 
 class WorkerSupervisor:
-    """This starts, restarts and stops the worker processes of a machine. Call `run` only once."""
+    """This starts, restarts and stops the broker processes that `broker.workers` runs on one
+    machine. Call `run` only once."""
 
     def __init__(
         self,
@@ -56,8 +58,8 @@ class WorkerSupervisor:
         self._ready = False
 
     async def run(self) -> None:
-        """Run the workers until SIGTERM or SIGINT. Raises Failed if every worker has been given
-        up."""
+        """Run this machine's broker processes until SIGTERM or SIGINT. Raises Failed if all of them
+        have failed and are no longer restarted."""
         reactor, page = TrioReactor(), None
         if self._admin is not None:
             page = await unless_stopped(partial(self._page, self._admin, Complaints(reactor)))
@@ -87,8 +89,12 @@ class WorkerSupervisor:
         return AdminPort(sock, MachineEndpoints(self._workers).answer, lines)
 
     def _failure_type(self) -> type[Failed]:
-        """Return the exception type, whose exit code keeps systemd from a restart that cannot
-        help."""
+        """Return the type of exception to raise when all broker processes have failed, which
+        determines this process's exit code.
+
+        If all failed because of invalid settings or a bad data directory, the exit code says so,
+        and systemd does not restart the service in vain.
+        """
         codes = {worker.last_status for worker in self._workers}
         if not codes <= set(FINAL):
             return Failed
@@ -141,7 +147,11 @@ class WorkerSupervisor:
                 self._tell()
 
     def _tell(self) -> None:
-        """Report to systemd how many workers are serving and, once, that the service is ready."""
+        """Report to systemd how many of this machine's brokers serve clients.
+
+        Also report, only once, that the service is ready: when at least one broker serves, and all
+        others serve too or have failed for good.
+        """
         if self._scope.cancel_called:
             return  # it knows that they are stopping
         serving = sum(worker.serves for worker in self._workers)
@@ -154,7 +164,8 @@ class WorkerSupervisor:
         log.info("all workers serve clients", workers=serving)
 
     async def _watch(self) -> None:
-        """Kill workers whose event loop hangs, so that they are restarted."""
+        """Keep checking the watchdog pings of this machine's broker processes, and kill any whose
+        event loop hangs, so that it is restarted."""
         while True:
             await trio.sleep(self._watchdog_s / CHECKS_MAX)
             for worker in self._workers:
@@ -164,7 +175,10 @@ class WorkerSupervisor:
 
 
 def run_workers(settings: BrokerSettings, options: Sequence[str]) -> None:
-    """Run the workers of these settings until SIGTERM or SIGINT."""
+    """Run as many broker processes as the setting `broker.workers` says, until SIGTERM or SIGINT.
+
+    `options` are passed on to the `quorate broker start` of each.
+    """
     workers = make_workers(settings, options)
     supervisor = WorkerSupervisor(workers, settings.admin_listener, os.environ.copy())
     for name in _VARIABLES:

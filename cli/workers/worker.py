@@ -1,4 +1,5 @@
-"""A worker is one of several brokers that one service runs on this machine."""
+"""Describe a *worker*: one of the several broker processes that `quorate broker start` runs on one
+machine when `broker.workers` is set."""
 
 from __future__ import annotations
 
@@ -17,11 +18,15 @@ from raftlog.errors import Misconfigured
 
 
 class BrokerWorker:
-    """This holds one worker's identity, its command line and the state of its process."""
+    """This holds the node id, the command line and the process state of one of several brokers on
+    this machine."""
 
     def __init__(self, settings: Mapping[str, str], options: Sequence[str]) -> None:
-        """`settings` override the machine's, and `options` are passed on to
-        `quorate broker start`."""
+        """Build the `quorate broker start` command line for one of this machine's brokers.
+
+        `settings` are this broker's own, such as its node id, and override the shared settings
+        file. `options` are further arguments for the command.
+        """
         self.node = int(settings["node.id"])
         self.directory = settings["log.dirs"]
         admin = settings.get("admin.listener")
@@ -32,7 +37,8 @@ class BrokerWorker:
         self.starts = 0
         self.serves = False
         self.given_up = ""
-        """This is why the worker is no longer restarted, or empty while it still is."""
+        """This is why the supervisor has stopped restarting this broker's process. It is empty
+        until then."""
         self.last_status = 0
         self.watchdog = WorkerWatchdog()
 
@@ -43,8 +49,11 @@ class BrokerWorker:
 
 
 def make_workers(settings: BrokerSettings, options: Sequence[str]) -> tuple[BrokerWorker, ...]:
-    """Return the workers for these settings. Raises Failed if a directory is unformatted or in
-    use."""
+    """Return a `BrokerWorker` for each of the `broker.workers` brokers to run on this machine,
+    without starting them.
+
+    Raises Failed if a broker's data directory is unformatted or in use.
+    """
     workers = tuple(
         [
             BrokerWorker(_flags(settings) | worker_settings(settings.values, number), options)

@@ -70,7 +70,11 @@ def passphrase_option(command: Command) -> Command:
 
 
 def store_options(command: Command) -> Command:
-    """Add `--store` and `--no-store`, passed on as one StoreAccess."""
+    """Add the options `--store` and `--no-store`, which give the addresses of the brokers'
+    key-value store, or leave it out of a backup or restore.
+
+    The command receives them as one StoreAccess, in its argument `store`.
+    """
 
     def access(given: dict[str, Any]) -> StoreAccess:
         from cli.copying.starting import importing

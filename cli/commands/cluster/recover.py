@@ -31,10 +31,11 @@ Add --force-unclean-recovery to apply it. docs/operate/recovery.md is the runboo
 
 @dataclass(frozen=True, slots=True)
 class DataDirectory:
-    """Offline commands open the stopped broker's directory `data` with these parameters.
+    """This is a stopped broker's data directory, with the settings that offline commands need to
+    open it.
 
-    `part_bytes` is the size of a write-ahead log segment. `settings` is empty unless --config was
-    given.
+    `data` is its path, and `part_bytes` the size of a write-ahead log segment. `settings` has the
+    broker's settings, and is empty unless --config was given.
     """
 
     data: Path

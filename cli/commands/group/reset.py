@@ -130,7 +130,8 @@ def reset_offsets(
 
 
 def _ago(duration_ms: int) -> Goal:
-    """Return the goal for the time `duration_ms` ago, but not earlier than 1970."""
+    """Return the target for resetting offsets to the timestamp `duration_ms` ago, but not earlier
+    than 1970."""
     return Goal("time", max(0, time.time_ns() // 1_000_000 - duration_ms))
 
 

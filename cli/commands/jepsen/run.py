@@ -103,7 +103,8 @@ def _client_security(path: Path | None, systems: Sequence[str]) -> ClientSecurit
 
 
 def _preset(ctx: click.Context, param: click.Parameter, name: str | None) -> None:
-    """Make the preset's options the defaults of the other options."""
+    """Apply the named preset (a stored set of options that reproduces a published finding), by
+    making its values the defaults of the command's other options."""
     from jepsen.presets import PRESETS
 
     if name is not None:
@@ -284,7 +285,8 @@ def _options(
 
 
 def _too_strict(options: RunOptions) -> str:
-    """Return why the workload checks more than the system promises, or "" if it does not."""
+    """Return a message if the workload would check stronger guarantees than the consistency model
+    of the system under test, and otherwise an empty string."""
     model = options.consistency_model
     try:
         check_model(options.workload, model)

@@ -86,7 +86,12 @@ def choice(table: str) -> ParamType[str]:
             return getattr(import_module(package), attribute)
 
         def convert(self, value: Any, param: Any, ctx: Any) -> str:
-            """Look the name up only when a command runs, so that `--help` stays fast."""
+            """Return the option's value if it is one of the accepted names, and otherwise fail with
+            a usage error.
+
+            The accepted names are imported only now, and not when the option is defined, to keep
+            startup fast.
+            """
             names = self._names()
             if value not in names:
                 self.fail(f"{value!r} is not one of {', '.join(names)}", param, ctx)

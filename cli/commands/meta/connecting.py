@@ -49,9 +49,10 @@ def use(members: StoreTarget, work: Callable[[Store], Awaitable[T]]) -> T:
 
 
 async def connected(members: StoreTarget, work: Callable[[Store], Awaitable[T]]) -> T:
-    """Connect to the store and run `work`, for callers that are already inside trio.
+    """Connect to the key-value store, and return the result of `work(store)`.
 
-    Unlike `use`, this lets a StoreError pass unconverted.
+    This is the async variant of `use`, for callers that already run in trio. It does not convert a
+    StoreError into a command-line error.
     """
     from raftlog.errors import Misconfigured
 

@@ -134,7 +134,11 @@ def hold(
     output: str,
     members: StoreTarget,
 ) -> None:
-    """Run the command while the lock is held, or print the token and wait for a signal."""
+    """Acquire a lock or win an election in the key-value store by entering `block`, run `command`
+    meanwhile, and exit with its exit code.
+
+    Without a command, print the fencing token, and keep holding until a signal arrives.
+    """
     if command[:1] == ("--",):  # a separator, as with `sudo` and `env`
         command = command[1:]
 
@@ -163,7 +167,8 @@ def hold(
 
 
 async def _run(command: Sequence[str], held: Held, signals: list[int]) -> int:
-    """Run the command under the lock, and return its exit code as a shell reports it.
+    """Run the user's command while the distributed lock `held` is held, and return its exit code as
+    a shell reports it.
 
     Raises an error if the lock was lost while the command ran.
     """

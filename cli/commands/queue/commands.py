@@ -38,11 +38,12 @@ class CommandRunner:
         lock_left: Callable[[AcquiredRecord], float] = lambda message: 1.0,
         new_marker: Callable[[], AbstractContextManager[int]] = reaped_marker,
     ) -> None:
-        """Prepare to run `command`, whose messages are delivered at most `deliveries_max()` times.
+        """Prepare to run the shell command `command` once for each message of a queue.
 
-        `lock_left` returns the fraction of a message's lock time that remains
-        (`MessageLocks.left`). `new_marker` gives the marker by which a command's processes are
-        found and killed if the worker dies (`ProcessMarkers.reaped`).
+        - `deliveries_max` returns how often a message may be delivered.
+        - `lock_left` returns the fraction of a message's acquisition lock that has not expired yet.
+        - `new_marker` provides a number that a command's processes inherit, by which they are found
+          and killed if the queue's worker dies (see `ProcessMarkers.reaped`).
         """
         self._command = command
         self._deliveries_max = deliveries_max

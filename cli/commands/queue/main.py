@@ -39,7 +39,8 @@ from partitions.tools.errors import AlreadyExists, Failed, Invalid
 from partitions.tools.words import duration
 
 LIMITS_NAMED_MAX = 3
-"""`queue list` explains the limit of at most this many full partitions for each queue."""
+"""When limits keep consumers from acquiring more messages, `queue list` prints a note that names
+the limit for at most this many partitions of each queue."""
 
 
 @click.group()

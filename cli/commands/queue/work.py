@@ -111,10 +111,10 @@ def work(
 
 
 async def require_settings(client: Client, name: str) -> ShareQueue:
-    """Find the queue, and raise Failed if its share group has no settings of its own.
+    """Look up the work queue `name`, and raise Failed if it is only a plain topic.
 
-    Such a topic is not a queue: a new group would start at the topic's end, and have no dead-letter
-    topic.
+    A queue is a topic whose share group has settings of its own. Without those, a new group would
+    start at the topic's end, and have no dead-letter topic.
     """
     queue = await find_queue(client, name)
     if all(row["source"] != "group" for row in (await settings_of(client, queue.group)).values()):

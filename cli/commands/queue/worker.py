@@ -53,8 +53,11 @@ class QueueWorker:
         self._parallel = parallel
         self._running: dict[Future[int], AcquiredRecord] = {}
         self._takes_no_more = False
-        """This is true while an isolated message runs, or while the running commands must finish
-        before one can. A broker isolates a message that it suspects of crashing workers."""
+        """While this is true, the worker fetches no further messages.
+
+        It is set when the broker delivers a message that it suspects of crashing workers, which
+        must be processed alone. It is cleared once no command is running.
+        """
         self._idle_since_s: float | None = None
         self._short_s = self._noted_s = -QUIET_S
         self._failure: Failed | None = None
@@ -102,11 +105,12 @@ class QueueWorker:
             self._idle_since_s = time.monotonic()
 
     def _runnable(self, found: list[AcquiredRecord]) -> list[AcquiredRecord]:
-        """Return the fetched messages that may start now, and give the others back unused.
+        """Return the fetched messages that may be processed now, and give the others back to the
+        broker without using up a delivery attempt.
 
-        An isolated message is suspected of crashing workers, so it must run alone. The others are
-        given back at once, because each would use up a delivery if this worker crashed while
-        holding them.
+        A broker marks a message as isolated if it suspects it of crashing workers, and such a
+        message must be processed alone. The others are given back at once, because each would lose
+        an attempt if this worker crashed while holding them.
         """
         isolated = [each for each in found if each.is_isolated]
         if not isolated:

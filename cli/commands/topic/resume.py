@@ -1,4 +1,7 @@
-"""`quorate topic resume` restarts a tiered topic's uploads and removals after a safety stop."""
+"""`quorate topic resume` restarts a topic's uploads to and deletions from tiered storage.
+
+A leader stops both if the object store has records of its partition that its own log does not know.
+"""
 
 from __future__ import annotations
 
@@ -78,7 +81,11 @@ def resume(
 async def end_stops(
     client: Client, name: str, partitions: tuple[int, ...], wait_s: float | None, output: str
 ) -> None:
-    """Resume the stopped partitions and print them. If `wait_s` is None, only print them."""
+    """Restart the uploads to tiered storage of the partitions whose leaders have stopped them, and
+    print those partitions.
+
+    If `wait_s` is None, this is a dry run that only prints them.
+    """
     from metadata.input.text import hint
     from partitions.tools.admin.tiering import stops
 

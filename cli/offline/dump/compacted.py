@@ -23,10 +23,11 @@ def lines(
     records: bool,
     schema: RecordCodec | None,
 ) -> Iterator[DumpLine]:
-    """Yield the dump of a compacted segment with its batches, or of its index.
+    """Yield the dump of a segment that log compaction wrote, with its batches, or the dump of its
+    index file.
 
-    A file that the manifest does not list, as after an interrupted compaction, need not be valid
-    and is not read.
+    The partition's manifest file lists the compacted segments that are in use. Any other file, such
+    as one left by an interrupted compaction, need not be valid and is not read.
     """
     directory, _, last = name.rpartition("/")
     used = _used(fs, directory).get(last)
@@ -55,8 +56,11 @@ def lines(
 
 
 def _used(fs: ReadOnlyFileSystem, directory: str) -> dict[str, CompactedSegment]:
-    """Map the file names of the manifest's compacted segments and their indexes to those
-    segments."""
+    """Return the compacted segments that a partition's manifest file lists as in use, keyed both by
+    the segment's file name and by that of its index.
+
+    The result is empty if the manifest is missing or corrupt.
+    """
     try:
         file = fs.open(f"{directory}/{MANIFEST_NAME}")
     except OSError:

@@ -1,4 +1,4 @@
-"""Finds the files of a directory, and selects the reader for each."""
+"""Walk a broker's data directory for `quorate log dump`, and choose the parser for each file."""
 
 from __future__ import annotations
 
@@ -157,7 +157,8 @@ def _content(
 
 
 def _state_group(directory: str) -> int:
-    """Return the Raft group of a directory that is not a partition's: the store or the metadata."""
+    """Return the id of the Raft group whose log is in `directory`, which must belong either to the
+    key-value store or to the cluster metadata."""
     of_store = directory.rpartition("/")[2] == STATE_DIRECTORIES[STORE_GROUP]
     return STORE_GROUP if of_store else METADATA_GROUP
 

@@ -30,9 +30,10 @@ from raftlog.types import METADATA_GROUP, EntryKind
 def entries(
     name: str, file: ReadOnlyFile, first: int, trusted: int, group: int, records: bool
 ) -> Iterator[DumpLine]:
-    """Yield every entry of a log file that begins at index `first`.
+    """Yield a dump line for each entry of a Raft log file whose first entry has the index `first`.
 
-    An invalid entry is damage up to index `trusted`. Beyond that it may be a harmless torn write.
+    The entries up to the index `trusted` were synced to disk, so an invalid one is reported as
+    corruption. A later invalid entry may be a harmless torn write.
     """
     size, position, index = file.size(), SEGMENT_HEADER_BYTES, first
     if not segment_header_is_valid(file.pread(SEGMENT_HEADER_BYTES, 0), first):

@@ -1,5 +1,5 @@
-"""Dump and verify the batches in a segment's `.log` file, and the records in its `.raft`
-sidecar."""
+"""Dump and verify a partition's segments: the record batches in each `.log` file, and the Raft
+metadata in the `.raft` file beside it (its *sidecar*)."""
 
 from __future__ import annotations
 
@@ -37,11 +37,12 @@ def batches(
     schema: RecordCodec | None = None,
     gaps_end: int = 0,
 ) -> Iterator[DumpLine]:
-    """Yield every batch and marker of a segment whose first `durable` bytes must be valid.
+    """Yield a dump line for each record batch and transaction marker in a segment file.
 
-    In a compacted file, offsets below its end, `gaps_end`, may be missing. The dump continues after
-    a batch with a wrong checksum, if its length is plausible. `schema` decodes the records of an
-    internal topic.
+    The first `durable` bytes were synced to disk, so anything invalid in them is corruption. The
+    dump continues after a batch with a wrong checksum, if its length is plausible. For a compacted
+    segment, `gaps_end` is its end offset, below which offsets may be missing. `schema` decodes the
+    records of an internal topic.
     """
     position, size, expected = 0, file.size(), base
     while position < size:
@@ -71,8 +72,11 @@ def batches(
 
 
 def wrong(name: str, position: int, size: int, durable: int, why: str) -> DumpLine:
-    """Report invalid bytes from `position` on: as damage below `durable`, and otherwise as
-    unsettled."""
+    """Return the dump line for a file whose bytes are invalid from `position` on.
+
+    The first `durable` bytes were synced to disk, so invalid bytes there are reported as
+    corruption. Later ones may be a harmless torn write, and are labelled `unsettled`.
+    """
     if position >= durable:
         return DumpLine(name, position, UNSETTLED, {"bytes": size - position, "why": why})
     return DumpLine(name, position, "bytes", {"bytes": size - position}, why)
@@ -126,7 +130,11 @@ def _codec(number: int) -> str:
 
 
 def sidecar_lines(name: str, data: bytes, base: int, durable: int) -> Iterator[DumpLine]:
-    """Yield every record of a segment's `.raft` file, whose first `durable` bytes must be valid."""
+    """Yield a dump line for each record in a segment's `.raft` file, which holds the segment's Raft
+    metadata.
+
+    The first `durable` bytes were synced to disk, so anything invalid in them is corruption.
+    """
     position, size = len(sidecar.MAGIC), len(data)
     if data[:position] != sidecar.MAGIC:
         yield wrong(name, 0, size, durable, "it lacks the magic bytes of a .raft file")
@@ -158,9 +166,11 @@ def _sidecar_facts(record: sidecar.Record) -> dict[str, Any]:
 
 
 def catalog_lines(name: str, data: bytes) -> Iterator[DumpLine]:
-    """Yield every row of a partition's catalog of segments.
+    """Yield a dump line for each row of a partition's catalog, the file that caches a summary of
+    each segment.
 
-    Invalid bytes are not damage, because a starting broker then reads the sidecars instead.
+    Invalid bytes are not reported as corruption, because a starting broker then reads the `.raft`
+    metadata file of each segment instead.
     """
     position = 0
     for start, frame in [*catalog.frames(data), (len(data), b"")]:
@@ -176,7 +186,11 @@ def catalog_lines(name: str, data: bytes) -> Iterator[DumpLine]:
 
 
 def zero_body(kind: EntryKind, payload: bytes) -> Any:
-    """Decode the payload of a Raft entry that has no offsets, such as a configuration or a trim."""
+    """Decode the payload of a partition's Raft entry that holds no Kafka records, such as a change
+    of voters or of the log start offset.
+
+    Return None for other kinds than configuration and control entries.
+    """
     if kind is EntryKind.CONFIG:
         return _configuration(payload)
     if kind is EntryKind.CONTROL:

@@ -1,4 +1,8 @@
-"""Determines up to which position each group's files must be valid, by a read-only recovery."""
+"""Determine how much of each Raft group's files had been synced to disk, so that `quorate log dump`
+can tell corruption from harmless torn writes.
+
+This runs the crash recovery of the write-ahead log in memory, without changing any file.
+"""
 
 from __future__ import annotations
 
@@ -25,11 +29,11 @@ EVERYTHING = 2**63
 
 
 class RecoveredState:
-    """This tells how much of each Raft group's files must be valid, according to the write-ahead
-    log.
+    """This is the result of recovering a broker's write-ahead log. It tells how much of each Raft
+    group's own files had been synced to disk, and so must be valid.
 
-    `known` is False if the write-ahead log cannot be read. Then all bytes count as durable, because
-    reporting a torn write as damage is better than the opposite.
+    `known` is False if the write-ahead log cannot be read. Then all bytes count as synced, because
+    reporting a torn write as corruption is better than missing real corruption.
     """
 
     def __init__(self, groups: dict[int, RecoveredGroup] | None, damage: str | None) -> None:
@@ -38,20 +42,28 @@ class RecoveredState:
         self.damage = damage
         """This is why a broker would refuse to start with this write-ahead log, or None."""
         self.lost: dict[int, str] = {}
-        """This maps each Raft group that lacks batches which the write-ahead log refers to, to the
-        reason."""
+        """This maps the id of each Raft group that has lost data to an error message.
+
+        Records of the write-ahead log may only point to a batch in a segment file. A group is
+        listed if such a batch is missing.
+        """
 
     def index(self, group: int) -> int:
-        """Return the last Raft index up to which a group's own files must be valid."""
+        """Return the Raft index up to which a group's entries had been synced to the group's own
+        log files, outside the shared write-ahead log.
+
+        An invalid entry up to this index is corruption, and not a torn write.
+        """
         if not self.known:
             return EVERYTHING
         found = self.groups.get(group)
         return found.trusted if found is not None and not found.offline else 0
 
     def sizes(self, group: int, base: int) -> tuple[int, int]:
-        """Return how many bytes of the segment at offset `base`, and of its sidecar, must be valid.
+        """Return how many bytes had been synced to disk, and so must be valid, in two files: the
+        segment with the base offset `base`, and its `.raft` file of Raft metadata.
 
-        `EVERYTHING` means up to the end of the file.
+        The value `EVERYTHING` means the whole file.
         """
         if not self.known:
             return EVERYTHING, EVERYTHING
@@ -101,7 +113,8 @@ def name_of(group: int, creation: bytes) -> str:
 
 
 class Root(NamedTuple):
-    """This is a broker's data directory, with the result of recovering it in memory."""
+    """This is a broker's data directory that is being dumped: its path, a read-only view of its
+    files, and how much of them had been synced according to the write-ahead log (`trust`)."""
 
     path: Path
     fs: ReadOnlyFileSystem
@@ -119,7 +132,8 @@ def root_of(path: Path) -> Root | None:
 
 
 def examine(fs: ReadOnlyFileSystem) -> RecoveredState:
-    """Recover the write-ahead log as a start does, in memory."""
+    """Run the crash recovery of a broker's write-ahead log, keeping all changes in memory, and
+    return how much of each Raft group's files must be valid."""
     try:
         wal, recovered = Wal.open(
             OverlayFileSystem(fs), WAL, part_bytes=WAL_SEGMENT_BYTES, random=Random(0)
@@ -137,7 +151,11 @@ def examine(fs: ReadOnlyFileSystem) -> RecoveredState:
 
 
 def _check_references(fs: ReadOnlyFileSystem, recovered: Recovered, group: int) -> None:
-    """Raise CorruptLog if a partition lacks referenced batches after its snapshot."""
+    """Raise CorruptLog if a record of the write-ahead log points to a batch that is missing from
+    the partition's segment files.
+
+    Entries that the partition's snapshot already covers are not checked.
+    """
     known = recovered.groups[group]
     if known.offline:
         return

@@ -52,8 +52,11 @@ def segment(name: str, file: ReadOnlyFile, *, records: bool) -> Iterator[DumpLin
 
 
 def _payload(name: str, file: ReadOnlyFile, row: ScannedRow) -> Iterator[DumpLine]:
-    """Yield an entry's payload: metadata records, a batch's header, or the location it refers
-    to."""
+    """Yield the dump lines for the payload of one record of the write-ahead log.
+
+    That is a list of metadata records, or the header of a record batch. If the record only points
+    to a batch in a segment file, it is that file's path and the batch's position.
+    """
     if row.kind == RecordKind.REFERENCE:
         position, length, _, path = decode_reference(file.pread(row.length, row.position))
         missing = {FLAG_TORN: "torn", FLAG_LOST: "lost"}.get(row.flags)

@@ -201,8 +201,11 @@ async def _nothing(visit: Visit, rest: str) -> Data:
 
 
 def _cookie(request: Request) -> str:
-    """Return the cookie's name, which has the port: browsers send cookies to all ports of a
-    host."""
+    """Return the name of the console's session cookie.
+
+    The name includes the port, because browsers share cookies between all ports of a host, and two
+    consoles would otherwise overwrite each other's.
+    """
     return f"quorate-{request.scope['server'][1]}"
 
 

@@ -53,7 +53,11 @@ class Cache:
         return value
 
     def clear(self) -> None:
-        """Drop all entries after a change, even running ones: they may have read the old state."""
+        """Empty the cache, after the user has changed something in the cluster.
+
+        Results that are still being computed are dropped too, because they may show the state
+        before the change.
+        """
         self._entries = {}
 
     def _make_space(self) -> None:

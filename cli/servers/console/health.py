@@ -31,7 +31,8 @@ SLOW_S: Final = 1.5
 """After a broker has been silent for this long, pages report that they are waiting for it."""
 ADDRESSES_MAX: Final = 1000
 DOWN: Final = "down"
-"""This is the verdict when no broker responds. `partitions.tools.admin.health` has the others."""
+"""The console reports the cluster's health with this word when no broker responds. The other words,
+such as "degraded", are defined in `partitions.tools.admin.health`."""
 
 
 @dataclass(frozen=True)
@@ -99,7 +100,8 @@ class _Probe:
     began_s: float = -math.inf
     ended_s: float = -math.inf
     is_greeted: bool = False
-    """This is true if the broker has sent a first response since `began_s`."""
+    """This is true once the broker has answered the first request of the current health check,
+    which began at `began_s`."""
     was_quick: bool = True
 
 
@@ -119,7 +121,8 @@ class HealthWatch:
     _health: Health | None = None
 
     async def health(self, max_age_s: float = FRESH_S) -> Health:
-        """Probe the brokers whose responses are older than `max_age_s`, and return the health."""
+        """Return the cluster's health, after querying again each broker whose last response is more
+        than `max_age_s` seconds old."""
         now_s = self.client.network.now_s
         stale_s, deadline = now_s() - max_age_s, trio.current_time() + self.patience_s
         while True:

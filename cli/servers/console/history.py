@@ -50,9 +50,11 @@ class MetricHistory:
         self._series: dict[Key, array[float]] = {}
         self._counters: dict[int, dict[tuple[str, str], float]] = {}
         self._coordinators: dict[float, int] = {}
-        """This maps a number of active group coordinators to the last time that it was seen.
+        """This maps each count of active group coordinators that a scrape of the metrics has
+        reported to the time, in ms, when it was last reported.
 
-        If fewer are active now than at some time in the last hour, the metrics lack some groups.
+        If the current count is below the highest of the last hour, some consumer groups are missing
+        from the metrics.
         """
 
     def add(self, now_ms: int, samples: Samples) -> None:
@@ -82,7 +84,11 @@ class MetricHistory:
                 del self._series[key]
 
     def _lacks_groups(self, now_ms: int, samples: Samples) -> bool:
-        """Return whether a coordinator is missing, so that its groups' lag is unknown and not 0."""
+        """Return whether these metrics lack some consumer groups, because fewer group coordinators
+        are active than at some time in the last hour.
+
+        The lag of the missing groups is then unknown, and must not be plotted as 0.
+        """
         every = [each for own in samples.values() for each in own if each.metric == _COORDINATORS]
         active = sum(each.value for each in every if each.labels["state"] == "active")
         recent = {n: ms for n, ms in self._coordinators.items() if now_ms - KEPT_MS <= ms <= now_ms}
@@ -94,7 +100,12 @@ class MetricHistory:
         return [key for key in self._series if key[0] == kind]
 
     def total(self, kind: str, wanted: Callable[[str, str], bool]) -> list[float | None]:
-        """Sum the series of a kind for which `wanted(owner, topic)` holds. None marks a gap."""
+        """Return the sum, at each point in time, of the selected time series of one metric, such as
+        consumer lag.
+
+        `kind` names the metric. A series is selected if `wanted(owner, topic)` is true, where the
+        owner is a consumer group or a broker. A sum is None where the data is missing.
+        """
         chosen = [self._series[key] for key in self.keys(kind) if wanted(*key[1:])]
         sums = map(sum, zip(*chosen, strict=True)) if chosen else [0.0] * len(self.times_ms)
         known = self._is_known

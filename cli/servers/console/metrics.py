@@ -65,8 +65,11 @@ class Metrics:
     """This scrapes the brokers' metrics, and holds the latest samples and their history."""
 
     def __init__(self, network: Network, read: Read, given: Iterable[Address] = ()) -> None:
-        """`network` only serves as a clock. Ports in `given` replace the discovery of admin
-        ports."""
+        """Prepare to scrape the brokers' metrics with the function `read`.
+
+        `given` lists the admin ports to scrape. If it is empty, they are discovered from the
+        brokers' settings. `network` is only used for its clock.
+        """
         self._network, self._read = network, read
         self._given = tuple(given)
         self._named: dict[int, Address] = {}
@@ -105,8 +108,11 @@ class Metrics:
                 self._interval_s = min(UNWATCHED_S, max(WATCHED_S, took_s / SHARE_OF_TIME))
 
     async def _scrape(self) -> float:
-        """Scrape all ports, and return the quickest one's seconds: a slow one may simply be
-        hanging."""
+        """Scrape the metrics of all brokers' admin ports, and return how many seconds the fastest
+        one took.
+
+        The fastest is the measure of a scrape's cost, because a slow port may simply be hanging.
+        """
         found: dict[int, list[MetricSample]] = {}
         problems, times_s, began_s = [], [], self._network.now_s()
         now_ms = self._network.wall_ms()
@@ -128,8 +134,8 @@ class Metrics:
         return min(times_s, default=0.0)
 
     def _by_broker(self, samples: list[MetricSample]) -> dict[int, list[MetricSample]]:
-        """Group one port's samples by broker, since a machine with workers serves several on one
-        port.
+        """Group the metric samples of one admin port by broker id. Several brokers on one machine
+        can share an admin port.
 
         Raises ValueError if the port does not belong to this cluster.
         """

@@ -96,7 +96,8 @@ def _thinned(values: Sequence[float | None], step: int) -> list[float | None]:
 
 
 def _top(largest: float, unit: str) -> float:
-    """Return the top of the vertical axis: at least `largest`, round, and with a round half."""
+    """Return the maximum of a plot's vertical axis: a round number of at least `largest`. Half of
+    it is a round number too, for the label in the middle."""
     if unit in (BYTES, BYTES_PER_SECOND):
         return float(2 ** math.ceil(math.log2(max(largest, 1024))))
     largest = max(largest, 0.001 if unit == SECONDS else 10)

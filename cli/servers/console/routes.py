@@ -29,8 +29,8 @@ class ViewRefused(Exception):
         super().__init__(sentence)
         self.status = status
         self.page: Data | None = None
-        """If set, the view's own template is rendered with this data, and with the message as
-        `error`."""
+        """If this is set, the error is shown on the requested page itself: that page's template is
+        rendered with this data, and with the message in the variable `error`."""
 
 
 Page = TypeVar("Page", bound=Callable[..., Awaitable[Data]])
@@ -39,7 +39,11 @@ Raw = TypeVar("Raw", bound=Callable[..., Awaitable[Response]])
 
 
 class Route(NamedTuple):
-    """A route binds a view to a method and a path. `ConsoleRoutes` explains the options."""
+    """A route maps an HTTP method and a URL path of the console to the function that handles it
+    (`view`).
+
+    The class `ConsoleRoutes`, whose decorators create routes, documents the other fields.
+    """
 
     path: str
     view: Callable[..., Awaitable[Data | Done | Response]]
@@ -53,10 +57,12 @@ class Route(NamedTuple):
 
 @dataclass
 class ConsoleRoutes:
-    """This collects the views of one module. A view gets the visit and its path's parameters.
+    """This collects one module's HTTP handlers (views), which register themselves with its
+    decorators. A handler is called with the request (a `Visit`) and the parameters in the URL's
+    path.
 
-    With `when_down`, a view is called even while no broker responds. With `is_public`, it needs no
-    login.
+    With the option `when_down`, a handler is called even while no broker responds. With
+    `is_public`, it needs no login.
     """
 
     all: list[Route] = field(default_factory=list)

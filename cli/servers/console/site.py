@@ -25,7 +25,8 @@ PORTS_S: Final = 30.0
 
 @dataclass
 class Site:
-    """A site holds a console's sessions, accounts and metrics. Its tasks run in `nursery`."""
+    """This holds the state that all requests to the web console share: browser sessions, each
+    user's Kafka clients, and the brokers' metrics. Background tasks run in `nursery`."""
 
     logins: Logins
     nursery: trio.Nursery
@@ -40,7 +41,8 @@ class Site:
     sessions: BrowserSessions = field(default_factory=BrowserSessions)
     accounts: dict[WebUser, ConsoleAccount] = field(default_factory=dict)
     token: str = field(default_factory=secret, repr=False)
-    """This is the CSRF token of the sessions that did not come from a login."""
+    """This CSRF token is shared by all browser sessions that did not go through the login form, as
+    when the cluster needs no authentication. A login creates a token of its own."""
 
     def now_s(self) -> float:
         """Return the time in seconds on the clock that sessions and caches use."""
@@ -68,8 +70,8 @@ class Site:
             self.logins.forget(user)
 
     async def scrape(self, account: ConsoleAccount, health: Health) -> None:
-        """Refresh the metrics, but wait at most `patience_s`. A slower scrape goes on in its
-        task."""
+        """Scrape the brokers' metrics again, but wait for at most `patience_s` seconds. A scrape
+        that takes longer continues in the background."""
 
         async def find() -> None:
             listed = {n: at for view in health.views for n, at in view.brokers.items()}

@@ -1,4 +1,8 @@
-"""A view gets a `Visit`: the request, the user's client, and shared data filtered by permission."""
+"""Define `Visit`, the object that each of the console's HTTP handlers gets.
+
+It gives access to the request, to the user's Kafka client, and to the cluster's cached data and
+metrics, filtered by the user's permissions.
+"""
 
 from __future__ import annotations
 
@@ -44,10 +48,12 @@ class Visit:
         query: QueryParams,
         form: QueryParams | None = None,
     ) -> None:
-        """`form` is the body of a POST request, and None for a page."""
+        """Wrap one HTTP request. `form` is the parsed body of a POST request, and None for a GET
+        request."""
         self.site, self.session, self.query, self._form = site, session, query, form
         self.known_health: Health | None = None
-        """This is the result of the visit's last call of `health`, or None before the first."""
+        """This caches the cluster's health for the rest of this HTTP request. It is None until
+        `health` is first called."""
 
     @property
     def user(self) -> WebUser:
@@ -77,13 +83,13 @@ class Visit:
 
     @property
     def client(self) -> Client:
-        """Return the user's Kafka client. For a page, as opposed to an action, it retries only
-        briefly."""
+        """Return the user's Kafka client. For a GET request this is a client that retries only
+        briefly, so that pages load quickly. POST requests get a separate one."""
         return self.account.reader if self._form is None else self.account.writer
 
     def new_client(self) -> Client:
-        """Create a client for long requests, which would delay other pages. The caller closes
-        it."""
+        """Create a separate Kafka client for long operations, which would hold up the user's other
+        pages on the shared client. The caller must close it."""
         return self.account.new_client(RetryPolicy(FRESH_S))
 
     # --- parameters
@@ -149,17 +155,18 @@ class Visit:
         return self.known_health
 
     async def topics(self) -> set[str]:
-        """Return the topics that the user may describe, or the last known ones if no broker
-        responds."""
+        """Return the names of the topics that the user's ACLs allow to describe. While no broker
+        responds, return the last known names."""
         if views := (await self.health()).views:
             self.account.topics = {topic.name or "" for view in views for topic in view.topics}
         return self.account.topics
 
     async def groups(self) -> frozenset[str]:
-        """Return the groups in the metrics that the user may describe.
+        """Return the names of the consumer groups that appear in the brokers' metrics and that the
+        user may describe.
 
-        During an outage the last result is kept, so that a group's past does not vanish from a
-        plot.
+        During an outage the last result is kept, so that a group's earlier lag does not vanish from
+        plots.
         """
         metrics = self.site.metrics
         names = {name for _, name, _ in metrics.history.keys(history.LAG)}
@@ -172,7 +179,11 @@ class Visit:
         return self.account.groups
 
     async def metrics(self) -> Mapping[int, list[MetricSample]]:
-        """Return each broker's latest samples of `metrics.FOR_PAGES` that the user may see."""
+        """Return, by broker id, the latest samples of the per-topic metrics that pages show
+        (`metrics.FOR_PAGES`).
+
+        Samples of topics and groups that the user may not describe are left out.
+        """
         await self.site.scrape(self.account, await self.health())
         latest, topics = self.site.metrics.latest, await self.topics()
         has_groups = any("group" in each.labels for own in latest.values() for each in own)
@@ -208,8 +219,11 @@ class Visit:
 
 
 async def _described(client: Client, names: list[str]) -> frozenset[str]:
-    """Return the groups that the user may describe, by using FindCoordinator as a permission
-    check."""
+    """Return those of the consumer groups `names` that the user may describe.
+
+    FindCoordinator serves as the check, because brokers reject it for each group that the user may
+    not describe.
+    """
     allowed = set[str]()
     for start in range(0, len(names), _KEYS_MAX):
         keys = names[start : start + _KEYS_MAX]

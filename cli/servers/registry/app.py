@@ -30,7 +30,12 @@ UNSUPPORTED_PATHS: Final = {
     "dek-registry": "encryption keys (dek-registry)",
     "exporters": "exporters",
 }
-"""These paths get 404, which serializers take to mean that there are no associations."""
+"""This maps the URL prefixes of Confluent's features that this registry lacks to their names in
+error messages.
+
+They get HTTP 404, which Confluent's serializers take to mean that a topic has no associated
+subjects.
+"""
 UNSUPPORTED_PARAMETERS: Final = frozenset(
     ["findTags", "ruleType", "resourceType", "associationType", "lifecycle"]
 )

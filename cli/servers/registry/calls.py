@@ -104,7 +104,11 @@ class RegistryCall:
         return names.within(self.context or names.DEFAULT, given.removeprefix(names.ANY))
 
     def prefix(self, default: str = "") -> str:
-        """Return the query's `subjectPrefix`, qualified with its context for `names.has_prefix`."""
+        """Return the query parameter `subjectPrefix`, or `default` if it is absent, for filtering
+        subjects by name.
+
+        If the URL's path names a schema context, that context is put before the prefix.
+        """
         is_given = "subjectPrefix" in self.query or self.context is not None
         given = self.text("subjectPrefix") if is_given else default
         return given if given.startswith(names.ANY) else self.qualified(given)
@@ -116,9 +120,11 @@ class RegistryCall:
         return subject
 
     async def subject(self, given: str, need: RequiredOperations) -> tuple[str, RegistryState]:
-        """Resolve a subject from the URL's path, and return it with the registry's current state.
+        """Resolve the subject name from the URL's path, check that the user has the permission
+        `need`, and return the name with the registry's current state.
 
-        For an alias, the user needs the permission on both the alias and its target.
+        If the subject is an alias, its target is returned, and the user needs the permission on
+        both.
         """
         name = await self.permitted(self.qualified(given), need)
         state = await (
@@ -136,8 +142,12 @@ class RegistryCall:
         return await self.registry.reader.current()
 
     async def recent(self) -> RegistryState:
-        """Return a possibly stale state, for immutable data. This works while the brokers are
-        down."""
+        """Return the registry's in-memory state, which may lack the latest writes to the schemas
+        topic.
+
+        That suffices for data that never changes, such as the schema with a given id, and works
+        while the brokers are down.
+        """
         reader = self.registry.reader
         if not reader.may_answer_by_id:
             with trio.move_on_after(SILENCE_S):
@@ -191,7 +201,10 @@ def context_name(given: str) -> str:
 
 
 def check_subject(subject: str, *, may_be_scope: bool = False) -> None:
-    """Raise RegistryRefusal for an invalid subject. `may_be_scope` also allows a bare context."""
+    """Raise RegistryRefusal if a subject's name is invalid.
+
+    With `may_be_scope`, a schema context without a subject, such as `:.staging:`, is accepted too.
+    """
     if len(subject) > SUBJECT_CHARACTERS_MAX:
         text = f"A subject has at most {SUBJECT_CHARACTERS_MAX} characters."
         raise RegistryRefusal(Code.INVALID_SUBJECT, text)

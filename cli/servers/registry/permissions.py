@@ -25,7 +25,8 @@ from partitions.registry.codes import Code, RegistryRefusal
 from partitions.registry.reader import SILENCE_S
 
 KEPT_S: Final = 5.0
-"""Permissions are cached this long. While no broker responds, the cached ones stay valid."""
+"""The schema registry caches a user's topic permissions for this many seconds. While no broker
+responds, it keeps using the expired entries."""
 TOPICS_MAX: Final = 50_000
 """A user's cache of permissions is cleared when it has more topics than this."""
 _TOPICS_AT_ONCE: Final = 1000
@@ -34,7 +35,8 @@ _OPERATIONS: Final = {"Read": 3, "Write": 4, "Delete": 6, "AlterConfigs": 11}
 
 
 class RequiredOperations(Enum):
-    """Each kind of access lists ACL operations on the topic, of which the user needs any one."""
+    """This lists the kinds of access to a schema subject. Each value has the Kafka ACL operations
+    that grant that access: the user needs any one of them on the subject's topic."""
 
     READ = ("Read", "Write")
     REGISTER = ("Write",)

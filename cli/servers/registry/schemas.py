@@ -38,9 +38,9 @@ async def _find(
 ) -> StoredSchema:
     """Return the first schema that `search` finds and the user may read.
 
-    Unless `is_current` is set, a known schema is served without the brokers. Reporting that a
-    schema does not exist always needs the current state, since another instance may just have added
-    it.
+    Unless `is_current` is set, the registry's possibly stale in-memory state is searched first,
+    which needs no broker. Before a schema is reported as missing, the schemas topic is always read
+    to its end, since another registry instance may just have added the schema.
     """
     found = () if is_current else search(await call.recent())
     found = found or search(await call.current())
@@ -158,8 +158,10 @@ async def types(call: RegistryCall) -> Sequence[str]:
 
 @routes.add("GET", "/schemas")
 async def search(call: RegistryCall) -> list[Document]:
-    """List the versions of all subjects with a prefix. With `aliases`, an alias may match
-    instead."""
+    """List the schema versions of all subjects whose names begin with the query's `subjectPrefix`.
+
+    With the query flag `aliases`, a subject is also listed if one of its aliases has that prefix.
+    """
     state, prefix = await call.current(), call.prefix()
     aliases: dict[str, list[str]] = {}
     if call.flag("aliases"):

@@ -35,9 +35,14 @@ log = get_logger()
 FOLLOW_S: Final = 1.0
 """The topic is polled this often even when idle, so that the state is recent if brokers fail."""
 REPAIR_S: Final = 60.0
-"""A failed repair is retried after this time. A topic rejects writes while it is being mirrored."""
+"""The registry waits this many seconds before it retries a failed write of repair records, which
+keep log compaction from changing its state.
+
+The write fails, for example, while the schemas topic is being mirrored from another cluster.
+"""
 THREADS: Final = 2
-"""Compatibility checks get this many threads, and look-ups get as many again."""
+"""The registry runs CPU-heavy work in two pools of this many threads each: one for compatibility
+checks, and one for look-ups of schemas."""
 WAIT_S: Final = 30.0
 """A request fails if it has waited this long for a free thread."""
 _AT_THE_START: Final = TRANSIENT | {
@@ -53,7 +58,7 @@ class TrioHost:
         self._limiters = {kind: trio.CapacityLimiter(THREADS) for kind in (False, True)}
 
     def lock(self) -> trio.Lock:
-        """Create a lock for the registry's tasks."""
+        """Create a trio lock, for the registry's core, which does not import trio itself."""
         return trio.Lock()
 
     async def blocking(self, work: Callable[[], T], *, is_check: bool = False) -> T:
@@ -132,7 +137,12 @@ async def _prepare(writer: RegistryWriter) -> None:
 
 
 async def _repair(registry: RegistryInstance) -> None:
-    """Repair the registry's topic as soon as that is due: compaction may precede the next write."""
+    """Write repair records to the schemas topic whenever they are needed, until cancelled.
+
+    A topic taken over from another registry may hold ignored records, which would take effect if
+    compaction removed the records that override them. Repair records prevent that. They cannot wait
+    for a client's next write, because compaction may come first.
+    """
     while True:
         await trio.sleep(FOLLOW_S)
         if repairs.due(registry.reader.state):

@@ -22,7 +22,8 @@ from partitions.registry.registry import UNSUPPORTED_SETTINGS
 from raftlog import __version__
 
 _LEVEL: Final = "compatibilityLevel"
-"""This is the level's name when it is read. A PUT and its response call it `compatibility`."""
+"""This is the JSON field for the compatibility level in responses to GET /config. PUT /config and
+its response call the field `compatibility` instead."""
 _POLICIES: Final = (None, "STRICT", "LENIENT")
 
 routes = RegistryRoutes()
@@ -44,9 +45,11 @@ class _Mode(Struct):
 
 
 async def _subject(call: RegistryCall, given: str, need: RequiredOperations) -> str | None:
-    """Validate and authorize the subject whose settings are meant. None is the default context.
+    """Validate the subject or schema context that a /config or /mode request names, check the
+    user's permission, and return the full name.
 
-    Every user may read the settings of a context.
+    Return None if the request is about the default context. Every user may read the settings of a
+    context.
     """
     subject = call.qualified(given)
     check_subject(subject, may_be_scope=True)

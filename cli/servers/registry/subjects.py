@@ -188,8 +188,12 @@ async def look_up(call: RegistryCall, given: str) -> Document:
 
 @routes.add("POST", "/compatibility/subjects/{}/versions", "/compatibility/subjects/{}/versions/{}")
 async def check(call: RegistryCall, given: str, text: str | None = None) -> Document:
-    """Check a schema's compatibility. With `verbose`, an invalid one is a verdict and not an
-    error."""
+    """Check whether the schema in the request's body is compatible with a subject's versions, or
+    only with the version `text`.
+
+    A malformed schema is an HTTP error, except with the query flag `verbose`, which reports it as
+    incompatible.
+    """
     subject, _ = await call.subject(given, RequiredOperations.READ)
     number = None if text is None else version_number(text)
     try:

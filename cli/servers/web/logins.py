@@ -47,7 +47,8 @@ class WebUser:
     """
 
     name: str
-    """The name is empty for the anonymous user, and for a user who logged in with a token."""
+    """This is the Kafka user's name. It is empty for the anonymous user, and for a user who logged
+    in with an OAuth token."""
     network: Network
     client: Client
     authenticator: Authenticator | None = field(default=None, repr=False)
@@ -75,8 +76,11 @@ class Logins:
     def __init__(
         self, target: Target, network: Callable[[Security], Network] | None = None
     ) -> None:
-        """Users get the target's TLS settings and SASL mechanism. Raises Invalid if those are
-        wrong."""
+        """Prepare to authenticate web users against the cluster `target`.
+
+        Each user's Kafka client will use the TLS settings and the SASL mechanism in `target`'s
+        client settings. Raises Invalid if those are invalid or unsupported.
+        """
         self.target = target
         self._network = network or partial(_sockets, target)
         settings = dict(target.client_settings)
@@ -100,7 +104,7 @@ class Logins:
 
     @property
     def tls(self) -> Security:
-        """Return the target's TLS settings, without any SASL credentials."""
+        """Return the TLS settings for connecting to the brokers, without any SASL credentials."""
         return self._security
 
     def own(self) -> Client:
@@ -190,8 +194,12 @@ class Logins:
         return Client(own, self.target.bootstrap, timeout_s=self.target.timeout_s)
 
     async def _is_accepted(self, user: WebUser, authenticator: Authenticator) -> bool:
-        """Try the brokers in turn. One rejection is final: each further one would count as a
-        failure."""
+        """Return whether the cluster accepts the user's credentials, by authenticating to the first
+        broker that responds.
+
+        After a rejection no other broker is tried, because each would count another failed login.
+        Raises ClientError if no broker responds.
+        """
         errors, addresses = [], user.client.routes.in_turn()
         limit_s = self.target.timeout_s
         if len(addresses) > 1:

@@ -36,8 +36,8 @@ class Port:
     hosts: tuple[str, ...] = ()
     """These are the additional host names that `--allow-host` accepts."""
     boundary: Boundary = field(default_factory=plain_boundary)
-    """This contains unexpected exceptions of requests and periodic tasks, so the process
-    survives."""
+    """This error boundary catches and counts unexpected exceptions from requests and periodic
+    tasks, so that they do not crash the process."""
 
     @property
     def is_tls(self) -> bool:

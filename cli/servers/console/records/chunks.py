@@ -30,9 +30,11 @@ VALUE_BYTES: Final = 64 * 1024
 KEY_BYTES: Final = 4 * 1024
 HEADER_FIELD_BYTES: Final = 256
 HEADERS_MAX: Final = 32
-"""In a list of records, values, keys and headers are truncated to these limits."""
+"""When the console lists records, it keeps at most this many headers of each. The three constants
+above limit the bytes of a value, a key, and a header's name or value."""
 DECODED_BYTES: Final = 8 * 1024 * 1024
-"""Reading a response stops after the batch that takes the decompressed size beyond this limit."""
+"""A record search decompresses about this many bytes of one Fetch response. It finishes the batch
+that exceeds the limit, and leaves the remaining batches for a later fetch."""
 _CHECK_EVERY: Final = 256
 
 ABORTED: Final = "aborted"
@@ -87,7 +89,11 @@ class SearchCriteria(NamedTuple):
 
 
 class ScannedBatch(NamedTuple):
-    """This is a fetched batch. `state` is why read_committed consumers skip it, or None."""
+    """This is one record batch from a Fetch response.
+
+    `state` is None if read_committed consumers get its records. Otherwise it says why they do not,
+    for example because the transaction was aborted.
+    """
 
     header: BatchHeader
     data: memoryview
@@ -100,8 +106,8 @@ class ScannedChunk(NamedTuple):
     found: list[FoundRecord]
     """These are the matching records, in the direction of the search."""
     reached: int
-    """This is the first unread offset in a forward search, and the lowest read one in a backward
-    one."""
+    """The search of the partition continues from this offset. It is the first unread offset in a
+    forward search, and the lowest offset that was read in a backward search."""
     timestamp_ms: int | None
     """This is the maximum timestamp of the last batch that was read completely, if known."""
     problem: str | None

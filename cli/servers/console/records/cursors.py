@@ -25,13 +25,15 @@ _DECODER: Final = msgspec.json.Decoder(
 
 
 class Cursor(NamedTuple):
-    """A cursor holds the offsets that a search still has to read in each partition."""
+    """A cursor lets the browser continue a search of a topic's records in its next request. It
+    holds the range of offsets that is still unread in each partition."""
 
     total: int
     """This is the number of offsets that the search had to read when it began."""
     spans: dict[int, ScanSpan]
     unknown: frozenset[int] = frozenset()
-    """These partitions have no span yet, because ListOffsets has failed for them so far."""
+    """These are the partitions whose range of offsets to search is not known yet, because
+    ListOffsets has failed for them so far."""
 
 
 def encode(cursor: Cursor, kept: dict[str, str]) -> str:

@@ -83,7 +83,8 @@ def plain(field: RecordField, view: str = "auto", most: int = SHOWN_BYTES) -> Sh
 
 
 def integer(field: RecordField) -> str | None:
-    """Return a text such as "int32 7" if the bytes look like Java's serialized Integer or Long."""
+    """Format a record's key or value as in "int32 7" if its bytes look like the output of Java's
+    IntegerSerializer or LongSerializer. Otherwise return None."""
     number = readable.integer(field.data) if field.is_whole else None
     return None if number is None else f"int{8 * field.size} {number}"
 

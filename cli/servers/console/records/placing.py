@@ -51,11 +51,12 @@ async def place(
     scan: MakeScan,
     recent: Iterable[FoundRecord],
 ) -> Placed:
-    """Return the partition that holds the key's records, or else that of the likeliest partitioner.
+    """Choose the partition for a new record with this key: the partition that already has records
+    with the key.
 
-    `spans` has the offsets of the readable ones among the topic's `count` partitions. `recent` is a
-    sample of records, from which the partitioner is guessed. Raises ViewRefused if the key has
-    records in several partitions.
+    For a new key, use the partitioner that best explains where the sample records in `recent` are.
+    `count` is the topic's number of partitions, and `spans` has the offset range of each readable
+    one. Raises ViewRefused if the key has records in several partitions.
     """
     hashed = await trio.to_thread.run_sync(_likeliest_first, key, count, recent)
     holders: list[int] = []

@@ -1,12 +1,13 @@
-"""Run one step of a search: read partitions forward or backward, and merge their records by time.
+"""Find the next page of records in the console's search of a topic, by reading its partitions
+forward or backward and merging their records by timestamp.
 
-The partition that has come least far in time is fetched next, and only the best `limit` records are
-kept. So memory does not depend on the size of the topic, or on the number of its partitions. Within
-a partition, records are in the order of their offsets, whatever their timestamps are.
+The partition that is furthest behind in time is fetched next, and only one page of records is kept.
+So memory does not depend on the size of the topic, or on the number of its partitions. Within a
+partition, records are in the order of their offsets, whatever their timestamps are.
 
-Fetch only reads forward. To go backward, a window of offsets below the position is fetched. The
-window is halved if the response ends before the position, and grows while it has few bytes, as in
-the gaps that compaction leaves.
+Kafka's Fetch only reads forward. To go backward, a window of offsets below the current position is
+fetched. The window is halved if the response ends before that position, and grows while it has few
+bytes, as in the gaps that compaction leaves.
 """
 
 from __future__ import annotations
@@ -34,7 +35,8 @@ FIRST_FETCH_BYTES: Final = 128 * 1024
 """A forward scan's first fetch of a partition is small, since a page needs only a few records."""
 WINDOW: Final = 64
 STEP_BYTES: Final = 64 * 1024 * 1024
-"""A step stops after fetching this many bytes, even if it has time left."""
+"""One browser request of a record search stops after fetching this many bytes, even if it has time
+left. The next request continues the search."""
 _RECORDS_AT_ONCE: Final = 20_000
 _THREADS: Final = 2
 _limiters: Final = trio.lowlevel.RunVar[dict[bool, trio.CapacityLimiter]]("threads of scans")
@@ -60,9 +62,11 @@ class ScanSpan(NamedTuple):
 
 
 class RecordScan:
-    """A scan reads ranges of offsets from a topic's partitions, and shrinks `spans` as it goes.
+    """This searches ranges of offsets in a topic's partitions for matching records.
 
-    A partition that cannot be fetched keeps its span, and its error is put into `failures`.
+    `spans` has the range that is still unread in each partition, and shrinks as the search
+    proceeds. If a partition cannot be fetched, its range stays as it is, and the error is put into
+    `failures`.
     """
 
     def __init__(
@@ -72,7 +76,10 @@ class RecordScan:
         spans: Mapping[int, ScanSpan],
         stable: Mapping[int, int],
     ) -> None:
-        """`stable` has the last stable offset of each partition."""
+        """Prepare to search the offset ranges `spans` for records that match `wanted`.
+
+        `spans` and `stable`, which has the last stable offsets, are keyed by partition number.
+        """
         self._fetch = fetch
         self._wanted = wanted
         self._stable = stable
@@ -85,10 +92,12 @@ class RecordScan:
         """This maps a partition to the reason why its latest unreadable batch was skipped."""
 
     async def step(self, limit: int, seconds: float, times: Mapping[int, int]) -> list[FoundRecord]:
-        """Return the next `limit` records in time order, or as many as were found within `seconds`.
+        """Return the next `limit` matching records in timestamp order, or as many as were found
+        within `seconds`.
 
-        `times` may give a partition's first timestamp in the direction of the search. That saves
-        the fetch if the page fills up with records that come before it.
+        `times` is an optional hint: for each partition, the first timestamp that the search would
+        meet in it. A partition is not fetched at all if `limit` records are found that come before
+        that timestamp.
         """
         sign = -1 if self._wanted.backward else 1
         # A rank is a timestamp, negated in a backward search, so the lowest always comes first.
@@ -122,9 +131,10 @@ class RecordScan:
         return [each[-1] for each in best]
 
     async def next_records(self) -> list[FoundRecord] | None:
-        """Return the records of the next fetch, partition by partition, or None at the end.
+        """Fetch once from the first partition that has unread offsets, and return the matching
+        records. Return None when all partitions are read.
 
-        Raises ClientError for the first failed fetch or unreadable batch.
+        Raises ClientError if the fetch fails or a batch is unreadable.
         """
         while self._unread and not self.spans[self._unread[-1]].size:
             self._unread.pop()
@@ -139,8 +149,11 @@ class RecordScan:
         return chunk.found
 
     def _put_back(self, found: FoundRecord) -> None:
-        """Widen a span so that a later step finds this record again. Put the last found back
-        first."""
+        """Mark a record that did not fit on the page as unread again, by extending its partition's
+        range of unread offsets.
+
+        Records must be put back in the reverse of the order in which they were found.
+        """
         span = self.spans[found.partition]
         self.spans[found.partition] = (
             span._replace(high=found.offset + 1)
@@ -217,10 +230,11 @@ class RecordScan:
 
 
 def _limiter(is_unfiltered: bool) -> trio.CapacityLimiter:
-    """Return the thread limiter for filtered or for unfiltered scans.
+    """Return the limiter for the threads that decompress batches in record searches, which bounds
+    how many batches are decompressed at once.
 
-    The limits bound the batches that are decompressed at once. They are separate so that a slow
-    filter delays only other filtered scans.
+    Searches with a filter and searches without one have separate limiters, so that a slow filter
+    does not delay plain browsing.
     """
     limiters = _limiters.get({})
     _limiters.set(limiters)

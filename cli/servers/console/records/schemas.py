@@ -144,8 +144,11 @@ class TopicDecoder:
         return None
 
     def __call__(self, record: Record, field: str) -> tuple[object] | None:
-        """Decode a record's key or value for a filter, as `cli.records.filters.Decode`
-        specifies."""
+        """Decode a record's "key" or "value" by its schema, so that a search filter can match its
+        fields.
+
+        Return the JSON value in a tuple of one, or None if it is null or cannot be decoded.
+        """
         data = record.key if field == "key" else record.value
         header = dict(record.headers).get(HEADERS[field]) if record.headers else None
         found = None if data is None else self.decode(field, data, header, topic_of(record.headers))

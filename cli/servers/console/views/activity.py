@@ -19,7 +19,8 @@ from partitions.tools.admin.reassignments import progress
 
 PARTITIONS_SHOWN: Final = 100
 RATE_S: Final = 5.0
-"""A reassignment's rate is measured against a sample at least this old, if there is one."""
+"""To compute how fast a reassignment copies data, its progress is compared with an earlier sample
+that is at least this many seconds old, if there is one."""
 
 routes = ConsoleRoutes()
 _samples: Final = WeakKeyDictionary[

@@ -110,7 +110,10 @@ async def _shown(visit: Visit, record: delays.DelayedRecord, field: str) -> Data
 
 @routes.action("/topics/{topic}/delayed/cancel", confirm="offset")
 async def cancel(visit: Visit, topic: str) -> Done:
-    """Cancel one delayed record. `topic` only selects the page to return to."""
+    """Cancel the delivery of the record that the form names, which is waiting in a delay topic.
+
+    `topic` only determines the page to which the browser is redirected afterwards.
+    """
     delay_topic, partition, offset = await _named_record(visit)
     if not await cancel_offsets(visit.client, delay_topic, partition, [offset]):
         raise ViewRefused(

@@ -34,8 +34,11 @@ def with_rows(page: Paged[Any], rows: list[T]) -> Paged[T]:
 
 @contextmanager
 def beside_form(data: Data) -> Iterator[None]:
-    """Show a validation error from the block on the form's own page, which is rendered with
-    `data`."""
+    """Make a validation error (HTTP 400) that is raised inside this context manager appear on the
+    page with the form, and not on a separate error page.
+
+    `data` has the template variables of that page.
+    """
     try:
         yield
     except ViewRefused as error:

@@ -35,7 +35,11 @@ async def listed(visit: Visit) -> tuple[list[ListedGroupSummary], list[str]]:
 
 
 async def rows_of_all(visit: Visit, found: Sequence[ListedGroupSummary]) -> list[Data]:
-    """Return cached `rows` for many groups. Raises ViewRefused for more than `ASKED_MAX`."""
+    """Return a table row with the members and the lag of each consumer group in `found`, from a
+    cache if possible.
+
+    Raises ViewRefused if there are more than `ASKED_MAX` groups.
+    """
     if len(found) > ASKED_MAX:
         text = f"This needs the offsets of more than {ASKED_MAX:,} groups, which takes too long."
         raise ViewRefused(text, 400)

@@ -24,7 +24,8 @@ LINES_MAX: Final = 5
 
 @routes.page("/status", "layout.html", when_down=True)
 async def status(visit: Visit) -> Data:
-    """Return only the summary of the cluster's health that every page shows."""
+    """Return the short summary of the cluster's health that appears on every page of the console,
+    without the rest of a page."""
     return {"status": advice.status(await visit.health(), visit.target.servers)}
 
 

@@ -28,20 +28,24 @@ from partitions.tools.admin.queues.stats import stats
 from partitions.tools.errors import Failed
 
 PER_PAGE: Final = 20
-"""A page lists few queues, because each one costs about a dozen requests."""
+"""The list of queues shows only this many per page, because each queue takes about a dozen requests
+to the brokers."""
 SORTED_MAX: Final = 200
 """Sorting by a count queries every queue, so it is refused for more queues than this."""
 SORTED_S: Final = 10.0
-"""The counts of all queues, fetched for sorting, are cached for this long."""
+"""Sorting the list of queues by a message count needs the counts of all queues. They are cached for
+this many seconds."""
 NUMBERS: Final = (
     *("waiting", "locked", "backoff", "delayed", "overdue"),
     *("done", "expired", "dead", "workers"),
 )
 COUNTED_BYTES: Final = 4 * 1024 * 1024
-"""A queue's page reads up to this many bytes to count messages. The list only counts offsets."""
+"""A queue's detail page reads up to this many bytes of its topic to count the messages exactly. The
+list of all queues estimates the counts from offsets instead."""
 REPLAY_S: Final = 20.0
 STEPS_MAX: Final = 20
-"""A page makes at most this many reads to find dead letters between those already replayed."""
+"""A queue's page reads its dead-letter topic at most this many times to find messages that have not
+been replayed, which may be scattered between replayed ones."""
 
 routes = ConsoleRoutes()
 
@@ -59,7 +63,11 @@ async def _queue(visit: Visit, name: str) -> ShareQueue:
 
 
 async def _stats(visit: Visit, queue: ShareQueue, counted_bytes: int) -> Data:
-    """Return a queue's counts. `waiting` are the open messages neither locked nor in backoff."""
+    """Return the number of a queue's messages in each state.
+
+    `waiting` counts the unfinished messages that are neither acquired by a consumer nor in a retry
+    backoff. Up to `counted_bytes` of the topic are read to count exactly.
+    """
     row = await visit.shared(
         ("queue", queue, counted_bytes),
         partial(
@@ -125,7 +133,8 @@ async def listing(visit: Visit) -> Data:
 
 
 async def _dead_letters(visit: Visit, topic: str) -> tuple[list[Data], list[str]]:
-    """Return the newest dead letters that were not sent back, and why others cannot be read."""
+    """Return the newest messages of a dead-letter topic that have not been replayed, and a list
+    with the error message if a fetch failed."""
     search = records.RecordSearch(visit, topic)
     await search.look("")
     for error in search.failures.values():

@@ -42,11 +42,14 @@ LIMIT: Final = 50
 LIMIT_MAX: Final = 200
 SEARCH_STEP_S: Final = 0.5
 STEP_S: Final = 5.0
-"""A step without a filter may take this long, since stopping early shows records out of order."""
+"""A request for a page of records without a filter may fetch for this many seconds. The limit is
+generous, because stopping before all partitions are read shows records out of timestamp order."""
 STEP_MAX_S: Final = 30.0
 LISTED_CHARACTERS: Final = 2000
 FEW_PARTITIONS: Final = 16
-"""With more partitions than this, a step first looks up timestamps to skip needless fetches."""
+"""If a record search covers more partitions than this, it first asks ListOffsets for each one's
+oldest or newest timestamp, so that it can skip partitions that have nothing for the current
+page."""
 OFFSETS_AGE_S: Final = 1.0
 HEADERS_SHOWN: Final = 500
 HEADER_BYTES: Final = 1024
@@ -66,8 +69,9 @@ class RecordSearch:
         self.visit, self.topic = visit, topic
         self.start = forms.choice(visit, "start", STARTS)
         self.limit = visit.number("room", visit.number("limit", LIMIT, 1, LIMIT_MAX), 1, LIMIT_MAX)
-        """This is how many records to find. The parameter `room` is what earlier steps left
-        unfilled."""
+        """This is the number of records that this request should find. If earlier requests of the
+        search have partly filled the page, the query parameter `room` gives the number still
+        missing."""
         self.decoder = schemas.TopicDecoder(topic)
         self._fields = [text for text in visit.texts("field") if text.strip()]
         texts, regex = map(visit.text, FILTERS), visit.flag("regex")
@@ -90,8 +94,11 @@ class RecordSearch:
         self.ends: dict[int, int] = {}
 
     async def look(self, only: str) -> None:
-        """Fetch the start, last stable and end offsets of partition `only`, or of all if it is
-        empty."""
+        """Look up the log start offset, the last stable offset and the end offset of the partitions
+        to search.
+
+        `only` is the number of a single partition as text, or empty for all partitions.
+        """
         parts = await partitions_of(self.visit, self.topic)
         if not self.wanted.filter.is_empty or self.visit.flag("decode"):
             await self.decoder.connect(self.visit)
@@ -107,8 +114,11 @@ class RecordSearch:
     async def _at(
         self, numbers: Iterable[int], time: int, *, committed: bool = False
     ) -> dict[int, Offset]:
-        """Look up offsets by time in the partitions that have not failed, and record new
-        failures."""
+        """Look up the offset for a timestamp in each of the partitions `numbers`.
+
+        Partitions that are already in `failures` are skipped, and those that fail now are added to
+        it.
+        """
         asked = [number for number in numbers if number not in self.failures]
         found = await self._ask(asked, time, committed=committed)
         self.failures |= {n: said for n, said in found.items() if isinstance(said, ClientError)}
@@ -129,8 +139,11 @@ class RecordSearch:
         return (self.ends if self.wanted.hidden else self.stable)[number]
 
     async def cursor(self) -> Cursor:
-        """Return the offsets that are left to read, without those that retention has deleted
-        since."""
+        """Return the range of offsets that the search still has to read in each partition.
+
+        The ranges come from the query parameter `cursor`, if the search is being continued. Offsets
+        that retention has deleted in the meantime are left out.
+        """
         cursor: Cursor | None = Cursor(0, {}, frozenset([*self.ends, *self.failures]))
         if text := self.visit.text("cursor"):
             cursor = cursors.decode(text, _cursors.get(self.visit.user, {}))
@@ -163,10 +176,11 @@ class RecordSearch:
         return {number: max(low, self.firsts[number]) for number in numbers}
 
     async def _highs(self, numbers: list[int]) -> dict[int, int]:
-        """Return the offset at which the search stops in each partition.
+        """Return the offset at which the record search stops in each of the partitions `numbers`.
 
-        Timestamps can be out of order, so an end time shortens the search only if the user also
-        gives a maximum `lateness`.
+        Timestamps can be out of order, so the search reads to the partition's end even if the user
+        gave an end time. It stops earlier only if the user also says how late a record can be, in
+        the field `lateness`.
         """
         if not (lateness := self.visit.text("lateness").strip()):
             return {number: self._end(number) for number in numbers}
@@ -179,16 +193,23 @@ class RecordSearch:
     def scan(
         self, spans: Mapping[int, ScanSpan], wanted: SearchCriteria, client: Client | None = None
     ) -> RecordScan:
-        """Create a scan of the partitions that have not failed, by default with the visit's
-        client."""
+        """Create a `RecordScan`, which searches the offset ranges `spans` for records that match
+        `wanted`.
+
+        Partitions whose offsets could not be looked up are left out. `client` defaults to the Kafka
+        client of the request's user.
+        """
         own = {number: span for number, span in spans.items() if number not in self.failures}
         return RecordScan(
             partial(fetch, client or self.visit.client, self.topic), wanted, own, self.stable
         )
 
     async def step(self, spans: Mapping[int, ScanSpan]) -> Step:
-        """Run one step of the search. The user's tabs with the same search and position share
-        it."""
+        """Search the offset ranges `spans` for the next page of matching records.
+
+        The result is cached, so that a user's browser tabs that run the same search at the same
+        position fetch only once.
+        """
         asked = [self.visit.text(name) for name in (*FILTERS, "regex", "aborted", "until", "zone")]
         key = ("step", self.topic, self.start, self.limit, *asked, *self._fields, *spans.items())
         return await self.visit.shared(key, partial(self._step, spans))
@@ -211,13 +232,14 @@ class RecordSearch:
 
 
 class Step(NamedTuple):
-    """A step's result has the records for one page, and the scan that found them."""
+    """This is the result of one request of a record search: the records for one page, and the
+    `RecordScan` that found them, which knows the offsets that are still unread."""
 
     found: list[FoundRecord]
     scan: RecordScan
     undecoded: Failed | None
-    """This is the registry's failure, if records with a schema could not be decoded for the
-    filter."""
+    """This is the schema registry's error, if it kept records from being decoded for the search's
+    filter. Otherwise it is None."""
 
 
 def _offsets(found: Mapping[int, Offset]) -> dict[int, int]:
@@ -242,8 +264,11 @@ def _refuse_without_permission(topic: str, failures: Mapping[int, ClientError]) 
 
 @routes.page("/topics/{topic}/records", "records.html")
 async def listing(visit: Visit, topic: str) -> Data:
-    """Run one step of a search. The result's `cursor` continues the search, or is None at its
-    end."""
+    """Show the next page of a search of the topic's records.
+
+    The browser passes the result's `cursor` in its next request to continue the search. It is None
+    when the search is complete.
+    """
     about = {"topic": topic, "summary": summary(await partitions_of(visit, topic))}
     with forms.beside_form(about):
         return {**about, **await _listing(visit, topic)}

@@ -34,7 +34,12 @@ ENCODINGS: Final[Mapping[str, Callable[[str], bytes]]] = {
     "int64": lambda text: int(text).to_bytes(8, signed=True),
 }
 AUTO: Final = "auto"
-"""This choice imitates the topic's records: it encodes by schema, as a number, or else as text."""
+"""This choice in the form for producing a record makes the console imitate the topic's existing
+records.
+
+As a partitioner, it picks the partition that already has the key. As an encoding, it uses the
+topic's schema, or the integer format of recent records, or else text.
+"""
 RECENT: Final = 20
 """This many of the newest records are sampled to learn how a topic is encoded and partitioned."""
 RECENT_S: Final = 1.0
@@ -76,8 +81,11 @@ async def send(visit: Visit, topic: str) -> Done:
 
 
 async def _look(visit: Visit, topic: str) -> RecordSearch:
-    """Return a search with fresh offsets. Like a page, it does not wait for unavailable
-    partitions."""
+    """Return a `RecordSearch` that has the topic's current offsets, bypassing the cache.
+
+    It uses the Kafka client that retries only briefly, so that unavailable partitions do not hold
+    up the request.
+    """
     visit.account.forget()
     search = RecordSearch(Visit(visit.site, visit.session, QueryParams()), topic)
     await search.look("")
@@ -101,7 +109,11 @@ async def _encoded(
 
 
 def _like(recent: Sequence[FoundRecord], field: str) -> str:
-    """Return the encoding for a number: the one that all recent records share, or else text."""
+    """Choose how to encode a number that the user typed as a record's key or value (`field`).
+
+    Return "int32" or "int64" if all `recent` records have such an integer in that field, and
+    otherwise "text".
+    """
     given = [getattr(each, field).data for each in recent if getattr(each, field) is not None]
     kinds = {"text" if readable.integer(x) is None else f"int{8 * len(x)}" for x in given}
     return kinds.pop() if len(kinds) == 1 else "text"

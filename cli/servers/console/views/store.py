@@ -1,7 +1,9 @@
-"""These read-only views show the key-value store: keys, their history, leases and locks.
+"""These read-only pages show quorate's etcd-like key-value store: keys, their history, leases and
+locks.
 
-The store has users of its own. Each session supplies its own credentials and secret, and the
-console has none. Keys are arbitrary bytes, so pages and URLs escape them with `spelled`.
+The store's users are separate from Kafka's. Each browser session enters its own credentials and
+shared secret for the store, and the console has none. Keys are arbitrary bytes, so the function
+`spelled` escapes them for pages and URLs.
 """
 
 from __future__ import annotations
@@ -91,7 +93,8 @@ def spelled(key: bytes) -> str:
 
 
 def unspelled(text: str) -> bytes:
-    """Turn the output of `spelled` back into a key. A backslash that starts no escape is kept."""
+    """Convert a key's escaped text, as it appears in pages and URLs, back into bytes. A backslash
+    that starts no escape sequence is kept."""
     return _ESCAPE.sub(
         lambda found: b"\\" if found[1] == b"\\" else bytes([int(found[1][1:], 16)]),
         text.encode(errors="surrogateescape"),
@@ -184,7 +187,12 @@ async def _with_store(visit: Visit, login: Login, work: Callable[[Store], Awaita
 
 
 async def _page(visit: Visit, key: Hashable, work: Callable[[Store], Awaitable[Data]]) -> Data:
-    """Return a page's cached data. Its `access` is "ok", or else "off", "login" or "denied"."""
+    """Run `work` against the key-value store, or reuse its cached result, and return the data for a
+    page.
+
+    The result's `access` is "ok" on success. Otherwise it is "off" if the brokers do not serve the
+    store, "login" if credentials are needed, or "denied" if the user lacks a permission.
+    """
     login = visit.state.get("store", Login())
     about = {"access": "ok", "reason": "", "store_user": login.user, "has_login": login != Login()}
 
@@ -346,8 +354,11 @@ async def leases(visit: Visit) -> Data:
 
 @routes.page("/store/locks", "store_locks.html")
 async def locks(visit: Visit) -> Data:
-    """List locks and elections, recognized by the form of their keys. The oldest key is the
-    holder."""
+    """List the distributed locks and leader elections in the key-value store, which are recognized
+    by the form of their keys.
+
+    Each contender has one key, and the contender with the oldest key holds the lock.
+    """
     prefix, start = unspelled(visit.text("prefix")), unspelled(visit.text("from"))
     order, number = visit.text("sort"), visit.number("page", 1, 1)
 
@@ -380,7 +391,11 @@ def _queues(found: list[KeyValue]) -> dict[bytes, list[KeyValue]]:
 
 
 def _standing(name: bytes, queue: list[KeyValue]) -> Data:
-    """Return the fields of a lock by which the list can be sorted."""
+    """Return the sortable columns of a distributed lock: its name, its holder's lease and fencing
+    token, and the number of waiters.
+
+    `queue` has the key of each contender for the lock.
+    """
     holder = min(queue, key=lambda each: each.created)
     return {
         "name": spelled(name),

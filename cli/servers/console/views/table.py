@@ -1,4 +1,4 @@
-"""`ALL` lists the routes of every module of views, for the application to serve."""
+"""This module collects the URL routes of all the console's pages and actions in one list, `ALL`."""
 
 from __future__ import annotations
 

@@ -140,15 +140,23 @@ async def listing(visit: Visit) -> Data:
 
 
 def _head(name: str, parts: Sequence[Partition]) -> Data:
-    """Return the columns that need only metadata. A lower `trouble` means a worse state."""
+    """Return the columns of a topic's row in the topic list that a Metadata response alone can
+    fill.
+
+    `trouble` is a sort key: -2 if a partition has no leader, -1 if one is under-replicated, and
+    otherwise 0.
+    """
     found = summary(parts)
     trouble = -2 if found["without_leader"] else -1 if found["under_replicated"] else 0
     return {"name": name, **found, "trouble": trouble}
 
 
 async def _rows(client: Client, shown: Mapping[str, Sequence[Partition]], most: int) -> list[Data]:
-    """Build the topic list's rows. Usage is fetched for up to `most` partitions, small topics
-    first."""
+    """Build the rows of the topic list.
+
+    Offsets and disk sizes are fetched for at most `most` partitions in total, beginning with the
+    topics that have the fewest partitions.
+    """
     if not shown:
         return []
     by_size = sorted(shown, key=lambda name: len(shown[name]))
@@ -280,10 +288,10 @@ def _place(part: Partition, usage: Usage) -> Data:
 def _partition(
     part: Partition, usage: Usage, behind: Mapping[tuple[int, int, int], int], down: set[int]
 ) -> Data:
-    """Build a partition's row, with how far each replica lags.
+    """Build one row of a topic's partition table, with how far each replica lags behind the leader.
 
-    `behind` has the lag in Raft entries by leader, partition and replica. With Apache Kafka it is
-    empty, and only the difference in bytes is known.
+    `behind` maps (leader id, partition, replica's broker id) to the lag in Raft entries. It is
+    empty if the cluster is Apache Kafka, for which only the difference in bytes is known.
     """
     leader, number, sizes = leader_of(part), part.partition_index, usage.sizes
     whole = None if leader is None else sizes.get(leader)
