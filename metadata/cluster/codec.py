@@ -37,12 +37,14 @@ from raftlog.types import shared_replica_id
 from raftlog.untrusted_cbor import InvalidCbor, decode_stored
 
 ENVELOPE = 1
-"""Version of the outer list; entries with another version are refused."""
+"""Every encoded entry of the metadata log is a list `[ENVELOPE, records]`, which begins with this
+format version. Entries with another version are refused."""
 ENTRY_BYTES_MAX = 2 * 1024 * 1024
 """An encoded entry is never larger: a topic of 10,000 partitions with 7 replicas fits."""
 RECORDS_PER_ENTRY_MAX = 20_000
 DEPTH_MAX = 8
-"""Nesting of arrays; the deepest record (a broker's listeners) needs six."""
+"""CBOR arrays in an entry of the metadata log may nest this many levels deep. The deepest record, a
+broker's registration with its listeners, needs six."""
 CONFIG_VALUE_CHARACTERS_MAX = 32_768
 LISTENERS_MAX = 16
 REPLICAS_MAX = 15
@@ -106,14 +108,16 @@ QUOTA_ENTITY = Struct(
 
 
 class Row(NamedTuple):
-    """One version of one record type on the wire."""
+    """Describes how one version of one type of metadata record is encoded: its type number, its
+    version, its class and its fields."""
 
     code: int
     version: int
     type: type[Any]
     fields: tuple[tuple[str, CborSchema], ...]
     make: Callable[..., r.Record] | None = None
-    """Builds the record from an old version's fields; None: the type itself."""
+    """This function builds today's record from the decoded fields of an older version. If it is
+    None, the record's class is called with the fields."""
 
 
 _FENCING = (("node", NODE), ("epoch", EPOCH))

@@ -46,7 +46,8 @@ class MetadataError(Exception):
 
 
 class RecordError(CorruptLog):
-    """Invalid bytes instead of metadata records: nothing of the entry may be applied."""
+    """An entry or snapshot of the metadata log cannot be decoded, or a record cannot be encoded.
+    None of the entry's records may be applied."""
 
 
 class UnknownRecord(RecordError):

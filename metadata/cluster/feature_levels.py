@@ -1,40 +1,43 @@
-"""Feature levels: which formats the brokers of a cluster may use.
+"""Defines the feature levels, which say which formats the brokers of a cluster may write, like
+Kafka's `metadata.version`.
 
-A cluster has one level. It rises by request, when all brokers support the new one, and never falls.
-Until then, brokers only write what the release of the present level reads.
+A cluster has one level. It rises on request, when all brokers support the new one, and never falls.
+Until then, brokers only write what the release of the present level can read. Names such as
+`AclSet` are record types of the metadata log.
 
 | Level | What may be used from this level on |
 |---|---|
-| 1 | |
+| 1 | the formats of the first release |
 | 2 | `PartitionHistory` (reassignments), `VotersSet`, compacted files in snapshots |
 | 3 | `AclSet`, `ScramCredentialSet`, `QuotaSet`, groups of the new protocols |
 | 4 | streams groups, dead letters of share groups |
-| 5 | the leader's clock in logs, checked times in sidecars, address ranges in ACLs |
-| | `StoreFoundersSet`, a store that follows the voters, and its own level 2 |
-| 6 | references in the write-ahead log |
+| 5 | the leader's clock in log entries, checked times in segments' index files |
+| | address ranges in ACLs |
+| | `StoreFoundersSet`: the key-value store follows the quorum's voters; its own level 2 |
+| 6 | write-ahead log records that only point to a batch in its segment file |
 | 7 | tiered storage: its settings, and entries and snapshots that name objects |
 | | commit indexes in the heartbeats between brokers |
 | | `RemoteTopicSet`, manifests in the object store |
 | 8 | `format.version=5` in `meta.properties` |
 | | values of settings that have less effect than in Kafka, an empty `cleanup.policy` |
-| | the dynamic settings of the age of uploads, and of the scrub of the object store |
+| | dynamic settings for the age of uploads, and for checking the object store for damage |
 | | the backoff of share groups |
 | | `import.source` and batches at given offsets, `remote.log.restore.into` |
 | | the settings with which brokers check the schemas of records, and their look-ups |
 | | delay topics: their settings, their control entries, deliveries and their sequences |
 | 9 | `format.version=6` in `meta.properties` |
-| | delay topics: steps of several batches, pages of cancellations, retries, copies |
-| | `WishSet`, `PartitionRecreated`, the dynamic settings of moves for space |
+| | delay topics: deliveries of several batches, paged cancellations, retries, copies |
+| | `WishSet`, `PartitionRecreated`, dynamic settings for moving replicas off full disks |
 | | `StopReserved` |
-| | updates of the states of share groups |
+| | incremental updates of the states of share groups |
 | 10 | `format.version=7` in `meta.properties` |
-| | control records in the write-ahead log, with the timelines of the brokers' directories |
-| | `OwnerTokenSet`, and the owner's tokens in the object store |
-| | a committed offset without any leader epoch is of its partition's first history |
-| | the entry with which the store skips revisions after a restore from volume snapshots |
+| | write-ahead log records of which processes ran on a directory, to detect copied disks |
+| | `OwnerTokenSet`, and the tokens in the object store that show which cluster owns it |
+| | a committed offset without a leader epoch refers to the log before any was rolled back |
+| | the entry with which the key-value store skips revisions after a restore of the disks |
 
-A new format belongs to a new level, unless the newest level was never in use. A new level
-needs a new `directory_version`.
+A new format belongs to a new level, unless the newest level was never in use. A new level needs a
+new `directory_version`.
 """
 
 from __future__ import annotations
@@ -48,15 +51,18 @@ if TYPE_CHECKING:  # Commands need only the constants, and start sooner without 
     from metadata.cluster.image.state import MetadataImage
 
 LEVEL_FEATURE: Final = "quorate.version"
-"""The feature whose level is the cluster's feature level."""
+"""This is the name of the feature, as in Kafka's UpdateFeatures API, whose level is the cluster's
+feature level. It plays the role of Kafka's `metadata.version`."""
 LEVEL_MIN: Final = 1
 LEVEL_MAX: Final = 10
-"""The level of new clusters."""
+"""This is the highest feature level that this release supports. New clusters start at it."""
 FEATURES: Final = (FeatureRange(LEVEL_FEATURE, LEVEL_MIN, LEVEL_MAX),)
-"""What this release supports."""
+"""This is the range of feature levels that this release supports, as brokers announce it when they
+register."""
 FORMER_FEATURES: Final = (FeatureRange(LEVEL_FEATURE, 1, 1),)
-"""These features are assumed for brokers that name none (releases of level 1), and for brokers that
-leave their peer port unprotected as those releases did."""
+"""This range has only feature level 1. It is assumed for brokers that register without naming their
+levels, as releases of level 1 do, and for brokers that leave their peer port unprotected as those
+releases did."""
 
 COMPACTION: Final = 2
 REASSIGNMENTS: Final = 2
@@ -85,14 +91,22 @@ OFFSET_HISTORIES: Final = 10
 OBJECT_STORE_OWNER: Final = 10
 STORE_SKIPS: Final = 10
 TIMELINES: Final = 10
-"""Each constant in this block is the lowest feature level at which a cluster may use the
-feature."""
+"""Each constant from COMPACTION to TIMELINES is the lowest feature level at which a cluster may use
+the feature of that name.
+
+TIMELINES stands for records in the write-ahead log that list the processes that have run on a data
+directory, by which brokers detect that they were started from copied disks.
+"""
 
 
 def directory_version(level: int) -> int:
-    """The `format.version` of `meta.properties` that releases below `level` refuse; 0 if there is
-    none. The releases of levels 1 to 4 read versions up to 3, those of 5 to 7 up to 4. From
-    level 8 on, each level has a version of its own."""
+    """Return the `format.version` that `meta.properties` must have at feature level `level`, so
+    that releases which are too old for that level refuse the data directory. Return 0 if no version
+    does that.
+
+    The releases of levels 1 to 4 read versions up to 3, and those of levels 5 to 7 up to 4. From
+    level 8 on, each level has a version of its own.
+    """
     return level - 3 if level >= 8 else 4 if level >= 5 else 0
 
 

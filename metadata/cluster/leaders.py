@@ -27,14 +27,15 @@ _GROUP_MAX = 2**63 - 1
 
 
 class Leader(NamedTuple):
-    """The newest known leadership of a group."""
+    """The term and the node id of the newest known leader of a partition's Raft group."""
 
     term: int
     node: int
 
 
 class LeaderRow(NamedTuple):
-    """A Leader with its group, as brokers exchange it."""
+    """States that broker `node` leads the Raft group `group` in `term`. Brokers send each other
+    these rows to spread the partitions' leaders."""
 
     group: int
     term: int
@@ -67,13 +68,14 @@ OUT_OF_SYNC_ROWS = Items(
 
 
 class LeaderDelta(NamedTuple):
-    """The rows of a leader table that changed, oldest change first. They bring the receiver to
-    `version`."""
+    """The changes of a broker's table of partition leaders since some earlier version, oldest
+    first. A peer that has received these rows knows the table up to `version`."""
 
     version: int
     rows: tuple[LeaderRow, ...]
     complete: bool
-    """False when rows were left out: ask again from `version`."""
+    """False if there were too many changed rows for one message. The caller then gets the rest by
+    calling `LeaderTable.since` with `version`."""
 
 
 class _Slot(NamedTuple):
@@ -84,10 +86,11 @@ class _Slot(NamedTuple):
 
 
 class LeaderTable:
-    """Maps each Raft group to its newest known leader, and gives each change a version.
+    """Maps each partition's Raft group to its newest known leader. Each change gets a version
+    number, so that peers can be sent only what is new to them.
 
-    To keep the table bounded, the owner must call `forget` for the groups of deleted topics, and
-    must not add groups that its image lacks.
+    To keep the table bounded, its user must call `forget` for the groups of deleted topics, and
+    must not add groups that are missing in the cluster's metadata.
     """
 
     __slots__ = ("_slots", "_version")
@@ -104,11 +107,13 @@ class LeaderTable:
         return self._version
 
     def __len__(self) -> int:
-        """Groups with a known leader."""
+        """Return the number of Raft groups in the table, including those whose leader has
+        resigned."""
         return len(self._slots)
 
     def leader(self, group: int) -> Leader | None:
-        """The newest known leadership; None if it is unknown, or the leader has resigned."""
+        """Return the term and node id of the Raft group's newest known leader, or None if no leader
+        is known or the last one has resigned."""
         slot = self._slots.get(group)
         return None if slot is None or slot.leader.node == NOBODY else slot.leader
 
@@ -143,8 +148,12 @@ class LeaderTable:
     def set_out_of_sync(
         self, group: int, term: int, nodes: tuple[int, ...], revision: int | None = None
     ) -> bool:
-        """Record the followers that the leader of `term` finds out of sync, and return whether that
-        is new. The leader itself passes no `revision`, and gets the next one."""
+        """Record that the followers `nodes` are outside the partition's ISR, according to its
+        leader in `term`, and return whether that is news.
+
+        `revision` orders the reports of one term, and older ones are ignored. The leader itself
+        passes None, and gets the next revision if the followers have changed.
+        """
         known = self._slots.get(group)
         if known is None or known.leader.term != term:
             return False
@@ -158,12 +167,15 @@ class LeaderTable:
         return True
 
     def out_of_sync_rows(self, rows: Iterable[LeaderRow]) -> list[OutOfSyncRow]:
-        """Return what the leaders in these rows of a delta have said about their followers."""
+        """Return the followers that are outside the ISR, for the partitions in `rows`, to be sent
+        to a peer along with those rows. Partitions whose leader has reported none in its term are
+        left out."""
         slots = [(row, self._slots[row.group]) for row in rows]
         return [OutOfSyncRow(row, s.revision, s.out_of_sync) for row, s in slots if s.revision]
 
     def forget(self, groups: Iterable[int]) -> None:
-        """Drop groups that no longer exist. Peers do the same from their own image."""
+        """Remove the Raft groups of deleted partitions from the table. Peers are not notified,
+        because each learns of the deletion from the metadata log."""
         for group in groups:
             if self._slots.pop(group, None) is not None:
                 self._version += 1
@@ -188,7 +200,8 @@ class LeaderTable:
 
 
 def _resigned(group: int, known: Leader, node: int) -> bool:
-    """Whether the leader of the same term has resigned with this row."""
+    """Return whether a new report, `node`, for the term of the `known` leader says that this leader
+    has just resigned (NOBODY). Raises PeerFault if it names a second leader for the term."""
     if node not in (known.node, NOBODY) and known.node != NOBODY:
         raise PeerFault(f"group {group}: nodes {known.node} and {node} both lead term {known.term}")
     return node == NOBODY != known.node

@@ -23,7 +23,8 @@ class LiveSettings:
     def __init__(
         self, static: Mapping[str, str], node: int, image: Callable[[], MetadataImage]
     ) -> None:
-        """`static` is `BrokerSettings.static` of broker `node`."""
+        """Read the settings of broker `node`. `static` has those from its file, environment and
+        flags, and `image()` returns the current metadata, which has the dynamic ones."""
         self._static = static
         self._own = ConfigResource(ConfigResourceType.BROKER, str(node))
         self._image = image
@@ -35,7 +36,8 @@ class LiveSettings:
         return BrokerLayers(image.config(self._own), image.config(ALL_BROKERS), self._static)
 
     def touched(self, delta: ImageDelta) -> bool:
-        """Whether settings of this broker changed."""
+        """Return whether a change of the metadata affects this broker's dynamic settings: its own,
+        or the defaults for all brokers."""
         return self._own in delta.configs_changed or ALL_BROKERS in delta.configs_changed
 
     def integer(self, name: str) -> int:

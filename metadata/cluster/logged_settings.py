@@ -1,9 +1,11 @@
-"""The settings in a starting broker's metadata log, before it knows which entries are committed.
+"""Reads the topics' settings from a starting broker's metadata log, including entries that may not
+be committed.
 
-A broker's image begins as that of its last snapshot, and stays so until a controller is elected. By
-then the partitions' logs have been replayed, and followers append. They need `segment.bytes` for
-that, which may be in any later entry. That entry may never be committed, so nothing that clients
-see or that deletes data may depend on these settings.
+A starting broker only knows the metadata in its last snapshot, until a controller is elected and
+tells it which later entries are committed. But before that, it already replays the partitions' logs
+and appends as a follower. For that it needs `segment.bytes`, which any of the later entries may
+have set. Such an entry may never be committed, so nothing that clients see or that deletes data may
+depend on these settings.
 """
 
 from __future__ import annotations
@@ -23,7 +25,8 @@ class LoggedSettings:
     entries."""
 
     def __init__(self, static: Mapping[str, str], node: int) -> None:
-        """`static` is `BrokerSettings.static` of broker `node`."""
+        """Start without any dynamic settings. `static` has the settings that broker `node` got from
+        its file, environment and flags, which supply the topics' defaults."""
         self._configs: dict[ConfigResource, Mapping[str, str]] = {}
         self._image = MetadataImage(configs=self._configs)
         self._broker = LiveSettings(static, node, lambda: self._image)

@@ -1,6 +1,8 @@
-"""The metadata group's state machine: it applies committed records to the image.
+"""The Raft state machine of the metadata log: it applies committed records to an immutable copy of
+the cluster's metadata (`MetadataImage`).
 
-Pure. Every broker runs it in a `raftlog.engine.MachineReplica`, with or without a vote.
+It does no I/O. Every broker runs it in a `raftlog.engine.MachineReplica`, as a voter or as a
+learner.
 """
 
 from __future__ import annotations
@@ -33,7 +35,8 @@ class MetadataStateMachine:
         self._image = EMPTY_IMAGE
         self._watchers: list[Watcher] = []
         self.before_level: Callable[[int], None] = lambda level: None
-        """This callback gets a new feature level before any image with that level is published."""
+        """This callback is called with the new feature level when the cluster's level changes,
+        before any other code can see metadata with that level."""
 
     @property
     def image(self) -> MetadataImage:
@@ -42,14 +45,18 @@ class MetadataStateMachine:
         return self._image
 
     def watch(self, watcher: Watcher) -> None:
-        """Call `watcher(image, delta)` after every entry or snapshot that changed something."""
+        """Register `watcher`, to be called with the new metadata and its changes after every
+        applied entry or snapshot that changed something."""
         self._watchers.append(watcher)
 
     def apply(self, command: bytes, position: LogPosition) -> ImageDelta:
-        """Apply the records of the entry at `position`.
+        """Apply the records of the committed entry at `position`, notify the watchers, and return
+        the changes.
 
-        RecordError or ImageError (both CorruptLog): this replica must stop; the image is as
-        it was. An entry that does not follow the last one is the caller's bug: ImageError.
+        Raises RecordError if the entry cannot be decoded, and ImageError if it contradicts the
+        metadata. Both are kinds of CorruptLog: the metadata stays unchanged, and this replica must
+        stop. ImageError is also raised for an entry that was already applied, which is a bug of the
+        caller.
         """
         if position.index <= self._image.position.index:
             raise ImageError(

@@ -75,7 +75,8 @@ class BrokerRegistered:
 
     node: int
     directory: bytes
-    """16 bytes: the data directory's id, half of the node's ReplicaId."""
+    """This is the 16-byte id of the broker's data directory. Together with the node id, it
+    identifies the broker's replicas in Raft (`ReplicaId`)."""
     incarnation: bytes
     """16 random bytes, new with every start of the process."""
     listeners: tuple[AdvertisedListener, ...]
@@ -114,7 +115,8 @@ class BrokerRemoved:
 
 
 class StoppingBroker(NamedTuple):
-    """Identifies a broker's process that holds the stop reservation, and so may shut down."""
+    """Identifies a broker's process that may shut down, because it holds the cluster-wide lock for
+    stopping (see `StopReserved`)."""
 
     node: int
     incarnation: bytes
@@ -122,20 +124,24 @@ class StoppingBroker(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class StopReserved:
-    """Only these brokers, the workers of one container, may stop now. Without holders, any broker
-    may request the reservation."""
+    """Grants or releases the stop reservation: a cluster-wide lock that lets only one container
+    shut down at a time.
+
+    `holders` are the brokers that run in that container. If it is empty, the lock is free.
+    """
 
     number: int = 0
-    """The number rises with each StopReserved record, so that stale requests can be detected."""
+    """This is the version of the lock for shutting down. It rises with every grant, renewal and
+    release, so that a request that is based on an older state can be refused."""
     holders: tuple[StoppingBroker, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
 class VotersSet:
-    """The brokers that are to vote in the metadata quorum.
+    """Records which brokers should be the voters of the metadata quorum.
 
-    Like a partition's assignment, this is a target: the group's own configuration is the fact, and
-    its leader changes that (`metadata.quorum.members`).
+    Like a partition's assignment, this is only a goal. The Raft configuration says who really
+    votes, and the controller changes that step by step (`metadata.quorum.members`).
     """
 
     nodes: tuple[int, ...]
@@ -143,9 +149,11 @@ class VotersSet:
 
 @dataclass(frozen=True, slots=True)
 class StoreFoundersSet:
-    """Names the initial voters of the embedded key-value store, which are set only once.
+    """Records the initial voters of the embedded key-value store's Raft group. Once there are some,
+    they never change.
 
-    A new cluster records an empty tuple, which proves that it has no store yet.
+    A new cluster records an empty tuple. That distinguishes it from a cluster of an earlier
+    release, which may have a store without any such record.
     """
 
     founders: tuple[ReplicaId, ...]
@@ -170,10 +178,11 @@ class TopicDeleted:
 
 @dataclass(frozen=True, slots=True)
 class RemoteTopicSet:
-    """Records that a topic may have objects in the object store or, if not `exists`, has none left.
+    """Records that a topic may have objects in the object store or, if not `exists`, that it has
+    none left.
 
-    In the log, setting `remote.storage.enable=true` marks a topic in this way. Snapshots use this
-    record.
+    Only snapshots have this record with `exists` true. In the log, the record that sets
+    `remote.storage.enable=true` has the same effect.
     """
 
     topic_id: bytes
@@ -190,27 +199,35 @@ class OwnerTokenSet:
     """
 
     generation: int
-    """The generation rises when the cluster takes the folder over from another cluster."""
+    """This counts the changes of ownership of the cluster's folder in the object store. It rises
+    when this cluster takes the folder over from another cluster, such as the one that it was copied
+    from."""
     number: int
     token: bytes
-    """16 random bytes."""
+    """These 16 random bytes are also written to the object store, and renewed regularly. A cluster
+    that knows the stored token owns the folder there, and a copy of the cluster soon does not."""
     previous: bytes | None
-    """The object store still has this token until the new one is written."""
+    """This is the ownership token that the new one replaces, or None. The object store still has it
+    until the new token is written there."""
     url: str
     recovery: str
-    """The controller's recovery id."""
+    """This is the recovery id from the controller's `meta.properties`, which a forced recovery or a
+    restore changes. If it has changed since the last token, the cluster writes nothing to the
+    object store until an operator takes over."""
     interval_ms: int
-    """The next token is due after this time."""
+    """The controller renews the token that proves ownership of the object store's folder at this
+    interval."""
     may_remove: bool
-    """True once the cluster has waited long enough after its start to delete objects."""
+    """True once the cluster may delete objects from the object store. After a start it waits some
+    minutes, in case it is a copy of a cluster that still runs and owns them."""
 
 
 @dataclass(frozen=True, slots=True)
 class PartitionAssigned:
-    """A new partition, or a new target assignment of one that exists.
+    """Creates a partition, or assigns new replicas to an existing one.
 
-    The assignment is a target: the Raft group's own configuration is the fact, and the
-    group's leader moves it here.
+    The assignment is only a goal. The configuration of the partition's Raft group says which
+    replicas really are members, and the group's leader changes it until it matches.
     """
 
     topic_id: bytes
@@ -225,20 +242,25 @@ class PartitionAssigned:
 
 @dataclass(frozen=True, slots=True)
 class PartitionHistory:
-    """Sets a partition's `former` and `settled_term`, which track its reassignments (see
-    `Partition`)."""
+    """Records the state of a partition's reassignments.
+
+    `former` has the last complete assignment while a reassignment is in progress, and is empty
+    otherwise. `settled_term` is the Raft term in which the last reassignment was completed, or 0.
+    """
 
     topic_id: bytes
     partition: int
     assignment_epoch: int
-    """This must equal the epoch of the partition's current assignment."""
+    """This must equal the `assignment_epoch` of the partition's latest PartitionAssigned record,
+    which rises with every reassignment."""
     former: tuple[ReplicaId, ...]
     settled_term: int
 
 
 @dataclass(frozen=True, slots=True)
 class PartitionRecreated:
-    """The partition's only replica was lost, and its group is bootstrapped again in this term."""
+    """Records that a partition starts again, empty, because its only replica was lost. Its new Raft
+    group begins in the term `first_term`."""
 
     topic_id: bytes
     partition: int
@@ -254,21 +276,28 @@ class OperationKind(IntEnum):
     REPLACE = 2
     """The broker's replicas and vote move to a named successor, and then the broker is removed."""
     REFILL = 3
-    """The broker's lost and damaged replicas are copied again (`broker re-replicate`). The member's
-    name is released: clients get it as the kind of the operation."""
+    """The broker's lost and damaged replicas are copied to it again
+    (`quorate broker re-replicate`). Do not rename this member: clients get its name as the kind of
+    the operation."""
     REPLICAS = 4
-    """The partition must end up on these brokers, for example after a damaged replica was deleted.
-    The operation also marks a move as automatic."""
+    """This operation moves one partition to a given list of brokers, for example to restore its
+    replication factor after a damaged replica was deleted. Having one also shows that the
+    controller, and not an operator, started the partition's move."""
 
 
 OperationKey = tuple[OperationKind, int]
-"""The kind of a pending operation, and its subject."""
+"""This identifies a long-running operation by its kind and by what it applies to: a broker's node
+id or, for REPLICAS, a partition's Raft group id."""
 
 
 @dataclass(frozen=True, slots=True)
 class WishSet:
-    """A pending operation begins or changes, or ends if `nodes` is None. The class keeps its old
-    name because `quorate log dump` prints it."""
+    """Starts or changes a long-running operation of the controller, such as decommissioning a
+    broker, or ends it if `nodes` is None.
+
+    Such operations were once called wishes. The class keeps that name because `quorate log dump`
+    prints it.
+    """
 
     kind: OperationKind
     subject: int

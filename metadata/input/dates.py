@@ -16,7 +16,8 @@ from metadata.input.units import CHARACTERS_MAX, duration_ms
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 _MILLISECOND: Final = timedelta(milliseconds=1)
 _FIRST_CERTAIN_MS: Final = 10**10
-"""A smaller number is ambiguous: before 2286 as seconds, before May 1970 as milliseconds."""
+"""A positive timestamp below this is refused as ambiguous: it could be seconds since 1970 (a date
+before 2286) or milliseconds (a date before May 1970)."""
 _LAST_CERTAIN_MS: Final = 10**13
 _FORMS: Final = (
     "a time is like 2026-11-28, 2026-11-28T13:30:00 (UTC), 2026-11-28 13:30+02:00, 1h (ago), or "

@@ -39,7 +39,8 @@ class FileKind(NamedTuple):
     name: str
     """Error messages use this name, as in "the limit for a settings file"."""
     bytes_max: int
-    """This limits the whole file if it is read at once, and each line if it is streamed."""
+    """This is the maximum size, in bytes, of a file that is read at once. For a file that is
+    streamed, it is the maximum size of each line."""
 
 
 SETTINGS: Final = FileKind("a settings file", MIB)
@@ -79,9 +80,10 @@ class NotToml(InvalidFile):
 
 
 class _Unreadable(Exception):
-    """This carries an error's cause out of code that does not count lines.
+    """This internal exception says why a file cannot be read or decoded, but not on which line.
 
-    All data before the error has been yielded, so the caller knows the line number.
+    All data before the error has been yielded, so the caller that counts the lines adds the line
+    number, and raises InvalidFile.
     """
 
 

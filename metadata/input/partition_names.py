@@ -12,9 +12,11 @@ NAMED_MAX: Final = 5
 
 
 def hidden_number(group: int) -> int:
-    """Derive the number that is shown for a partition of a hidden topic from its Raft group id.
+    """Return a stand-in partition number for a topic that the user may not describe, whose name is
+    shown as "(hidden)".
 
-    All brokers derive the same number, so a command can match their answers.
+    The number is derived from the partition's Raft group id. So it is the same on all brokers, and
+    a command can match their responses.
     """
     return group % 2**31
 

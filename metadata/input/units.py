@@ -112,7 +112,8 @@ class Unit(NamedTuple):
 
     name: str
     read: Callable[[str], Fraction]
-    """This parses a value that names its own unit, into milliseconds or bytes."""
+    """This function parses a text with an explicit unit, such as "2m" or "1GiB", and returns
+    milliseconds or bytes."""
     size: int = 1
     """One of this unit equals this many milliseconds or bytes."""
 

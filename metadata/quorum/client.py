@@ -59,8 +59,8 @@ class Registration:
     peer_port: int
     rack: str | None
     features: tuple[FeatureRange, ...] = ()
-    """These are the broker's features if it supports less than its release does. Empty means
-    all."""
+    """These are the feature levels that the broker announces, if it supports fewer than its release
+    does. An empty tuple means that it announces all levels of its release."""
 
 
 class _Attempt(NamedTuple):
@@ -87,8 +87,12 @@ class ControllerClient:
         is_up: Callable[[ReplicaId], bool] = lambda replica: True,
         connected: Callable[[], Sequence[int]] = lambda: (),
     ) -> None:
-        """`is_up(replica)` says whether a broker is connected or is this one; no other gets
-        requests. `connected()` returns the ids of the connected brokers."""
+        """Create a client, and serve other brokers' requests to forward operations to the
+        controller.
+
+        `is_up(replica)` says whether a broker is connected or is this one; requests are only sent
+        to such brokers. `connected()` returns the node ids of the connected brokers.
+        """
         self._reactor = reactor
         self._rpc = rpc
         self._app = app
@@ -98,13 +102,16 @@ class ControllerClient:
         """No controller has been reachable since this time. It is None if the last operation found
         one."""
         self._denied_us: int | None = None
-        """Since this time, the broker that is known as the controller has returned
-        NOT_CONTROLLER."""
+        """This is the time since which the supposed controller has answered NOT_CONTROLLER. It is
+        None after any other response, or a change of leader."""
         self._through: int | None = None
-        """This broker forwarded the last operation to the controller."""
+        """This is the node id of the broker that last forwarded an operation to the controller for
+        us, and is tried first next time. It is None if there is none, or it failed to reach the
+        controller."""
         self._search_us = 0
-        """No operation tries a new forwarding broker before this time, so that one searches at a
-        time."""
+        """While no broker is known that can forward to the controller, a random one is tried. The
+        next such try waits until this time, so that the waiting operations do not all search at
+        once."""
         self._waiting: list[_Attempt] = []
         self._retry: Timer | None = None
         rpc.serve(PASS_ON, _FORWARDED, self._pass_on)
@@ -208,8 +215,8 @@ class ControllerClient:
         return leader is not None and self._is_up(leader)
 
     def _again(self, attempt: _Attempt) -> None:
-        """Retry once a controller is confirmed, or after a short back-off: it may be connected by
-        then."""
+        """Queue an operation for a retry, which happens when a new controller is confirmed or after
+        RETRY_US, whichever is first."""
         self._waiting.append(attempt)
         if self._retry is None:
             due_us = self._reactor.now_us() + RETRY_US
@@ -276,10 +283,12 @@ class BrokerLifecycle:
         self._epoch: int | None = None
         self._asking = False
         self._asked: int | None = None
-        """The last request went to this controller."""
+        """This is the node id of the controller to which the last registration or heartbeat was
+        sent."""
         self._names_features = True
-        """False while the registration leaves out the features, because a controller of level 1
-        refuses them."""
+        """True if the registration request lists the feature levels that this broker supports. It
+        is False for a retry after a controller of an early release (feature level 1) has rejected
+        that request."""
         self._has_to_wait = False
         """True while the controller refuses the registration for now, so that only one warning is
         logged."""
@@ -295,8 +304,8 @@ class BrokerLifecycle:
 
     @property
     def caught_up(self) -> bool:
-        """Return whether this broker has applied its own current registration, which shows that its
-        metadata is not from before this process."""
+        """Return whether this broker has applied the metadata log up to its own current
+        registration. If so, its metadata has every change from before this process started."""
         mine = self._app.image.brokers.get(self._me.node)
         return mine is not None and mine.epoch == self._epoch
 
@@ -313,18 +322,22 @@ class BrokerLifecycle:
         self._step(self._tick)
 
     def _step(self, callback: Callable[..., None], *args: object) -> None:
-        """Run one step. If it raises, try again after the usual interval, since a longer pause
-        would let the session expire."""
+        """Run a callback that sends a registration or heartbeat, or handles its response.
+
+        If the callback raises, try again after the usual heartbeat interval, since a longer pause
+        would let the broker's session expire.
+        """
         if not boundary_of(self._reactor).run("duty heartbeats", callback, *args):
             self._asking = False
             self._next(self._interval_us)
 
     def _controller_changed(self, state: SoftState) -> None:
-        """Send a heartbeat at once, because the new controller's session for this broker has
-        started.
+        """Send a heartbeat or registration at once when a new controller is elected, because the
+        session timeout for this broker starts to run there.
 
-        A request to the former controller may take a whole session to fail. Its response is
-        ignored, and it is harmless if it was applied.
+        A request that is still pending at the former controller may take a whole session timeout to
+        fail, so it is not waited for. Its response is ignored, and it does no harm if it was
+        applied.
         """
         if state.leader is not None and (not self._asking or state.leader.node != self._asked):
             self._asking = False

@@ -80,8 +80,8 @@ _NOT_ACTIVE = RpcAnswer(error=NOT_CONTROLLER, message="this broker is not the co
 MOVES_PER_ENTRY = threshold(1_000, tiny=(1, 3))
 """At most this many reassignments go into one entry, whose size is limited."""
 ITEMS_AT_ONCE = threshold(20, tiny=(1,))
-"""At most this many items of requests are decided in one pass of the event loop. Each takes up to
-half a millisecond."""
+"""An admin request has many items, such as the topics of CreateTopics. The controller processes at
+most this many in one iteration of the event loop, since each takes up to half a millisecond."""
 
 
 class ControllerSettings(NamedTuple):
@@ -92,11 +92,14 @@ class ControllerSettings(NamedTuple):
     """Returns the current defaults of new topics."""
     session_timeout_us: int
     lost: tuple[ReplicaId, ...] = ()
-    """A forced recovery has abandoned these brokers' directories, so the controller fences them."""
+    """These are the brokers (node id and directory id) that an operator gave up as lost when
+    forcing the cluster to recover without a majority. The controller fences them as soon as it
+    becomes active."""
     first_users: tuple[FirstUser, ...] = ()
     """If the controller creates the cluster, it also creates these users."""
     layers: Callable[[], BrokerLayers] = BrokerLayers
-    """Returns the broker's current settings, which limit those of groups."""
+    """This returns the broker's current settings. The controller needs them to validate the
+    settings of topics and groups, for example against a broker's limits on session timeouts."""
     capacity: Capacity | None = None
     """This is how many replicas this broker has memory for. All brokers are assumed to be alike."""
 
@@ -121,7 +124,8 @@ class Controller:
         self._members = QuorumMembers(reactor, app, self._deciding, hears)
         self.pending_operations = PendingOperations(reactor, rpc, app, self._deciding)
         self.disks = KnownDisks(rpc)
-        """The reconciler keeps the brokers' disk reports up to date."""
+        """This holds the last reported state of each broker's disk. The `Reconciler`, which plans
+        moves of replicas, polls the brokers and updates it."""
         self._proofs = ObjectStoreProofs(reactor, rpc, lambda: app.image, hears)
         self._sessions = BrokerSessions(settings.session_timeout_us)
         self._active = False
@@ -391,8 +395,12 @@ class Controller:
         self._each(arguments["items"], on_answer, create)
 
     def _reassign(self, arguments: Any, on_answer: OnAnswer) -> None:
-        """Reassign partitions in batches, because applying an entry copies the partition lists of
-        all topics that it changes."""
+        """Serve a request to reassign partitions, after checking that the new replicas fit on the
+        disks.
+
+        Many reassignments share one entry of the metadata log, because applying an entry copies the
+        partition lists of all topics that it changes.
+        """
         items = [
             (each["name"], each["partition"], each["nodes"] and tuple(each["nodes"]))
             for each in arguments["items"]
@@ -431,7 +439,11 @@ class Controller:
     def _change_voters(
         self, change: Callable[..., None], field: str, arguments: Any, on_answer: OnAnswer
     ) -> None:
-        """Call `change`, a method of QuorumMembers, with each item's node id and its `field`."""
+        """Serve a request to add, remove or replace voters of the metadata quorum.
+
+        `change` is the matching method of `QuorumMembers`. For each item of the request, it gets
+        the node id and the value of `field`, which is "directory" or "successor".
+        """
 
         def begin(item: Mapping[str, Any], gather: _ItemOutcome) -> None:
             change(item["node"], item[field], partial(gather.done, {}), gather.failed)
@@ -492,11 +504,11 @@ class Controller:
         on_done: Callable[[Result], None],
         on_error: OnAnswer,
     ) -> None:
-        """Decide on a change of settings.
+        """Validate and commit a change of settings, or a new topic with its settings.
 
-        A change that names the object store or enables tiering takes three steps: it is validated,
-        the brokers prove that they share the store, and it is decided again on the then current
-        image.
+        A change that sets the object store's URL or enables tiered storage takes three steps: it is
+        validated, the live brokers test that they all reach the same object store, and it is
+        validated again and committed, since the metadata may have changed meanwhile.
         """
 
         def proven(answer: RpcAnswer) -> None:
@@ -595,8 +607,8 @@ class Controller:
             contain_call(self._reactor, "decision", error, outcome.failed)
 
     def _next_items(self) -> None:
-        """Decide a few items, and schedule the rest. Thousands at once would delay the
-        heartbeats."""
+        """Process up to ITEMS_AT_ONCE queued items of admin requests, such as topics to create, and
+        schedule the rest. Processing thousands at once would delay the brokers' heartbeats."""
         for _ in range(min(ITEMS_AT_ONCE, len(self._items))):
             self._items.popleft()()
         if self._items:
@@ -623,8 +635,9 @@ class _Outcomes:
             self.answer()
 
     def put(self, at: int, outcome: list[Any]) -> None:
-        """Record `[error or None, message, values]` for item `at`, unless it already has an
-        outcome."""
+        """Store `[error or None, message, values]` as the outcome of the request's item at
+        position `at`, and respond if it was the last one missing. A second outcome for an item
+        is ignored."""
         if self._outcomes[at] is not None:
             return
         self._outcomes[at] = outcome
@@ -633,12 +646,13 @@ class _Outcomes:
             self.answer()
 
     def answer(self) -> None:
-        """Respond with `[index, outcomes]`. An image that has applied `index` contains all the
+        """Send the response to the whole request: `[index, outcomes]`, with one outcome for each
+        item. A broker that has applied the metadata log up to `index` sees all of the request's
         changes.
 
         If some items failed with NOT_CONTROLLER and none can have been applied, the whole request
-        fails with that error. The broker then retries it, so users do not notice the new
-        controller.
+        fails with that error. The requesting broker then retries it, so users do not notice a
+        change of controller.
         """
         errors = {error: message for error, message, _ in self._outcomes}
         if NOT_CONTROLLER in errors and not {None, UNREACHABLE} & errors.keys():
@@ -648,29 +662,31 @@ class _Outcomes:
 
 
 class _ItemOutcome:
-    """The callbacks for the outcome of one item."""
+    """Reports the success or failure of one item of an admin request, such as one topic of
+    CreateTopics, to the `_Outcomes` that builds the response."""
 
     def __init__(self, outcomes: _Outcomes, at: int) -> None:
         self._outcomes = outcomes
         self._at = at
 
     def done(self, values: Mapping[str, Any]) -> None:
-        """Record the success of the item, with its result."""
+        """Report that this item of the admin request succeeded. `values` go into the response."""
         self._outcomes.put(self._at, [None, None, values])
 
     def failed(self, answer: RpcAnswer) -> None:
-        """Record the error of the item."""
+        """Report that this item of the admin request failed, with the error in `answer`."""
         self._outcomes.put(self._at, [answer.error, answer.message, {}])
 
 
 def _to_prove(
     present: Mapping[str, str], changes: Sequence[decide.ConfigChange]
 ) -> dict[str, str | None]:
-    """Return the values that the changes set, from which the need for a proof of the object store
-    follows.
+    """Return the settings that a request sets, so that the caller can see whether it enables tiered
+    storage or sets the object store's URL. Those changes first need a test that all brokers reach
+    the object store.
 
-    A topic that is already tiered needs no proof: its settings must be changeable while the object
-    store is down.
+    Return nothing for a topic that is already tiered: its settings must be changeable while the
+    object store is down.
     """
     if is_tiered(present):
         return {}

@@ -52,39 +52,48 @@ REGISTER_FEATURES: Final = "register_broker_with_features"
 HEARTBEAT: Final = "broker_heartbeat"
 """This renews a broker's session, and returns whether the broker is unfenced."""
 ALLOT_PRODUCER_IDS: Final = "allot_producer_ids"
-"""This returns a new block of producer ids, in the format of `BLOCK`."""
+"""With this operation, a broker requests a block of producer ids to hand out. The response is
+`[first id, count]`."""
 CREATE_TOPICS: Final = "create_topics"
-"""Each created topic's outcome has the values topic_id, partitions and replication_factor."""
+"""This operation creates topics. For each created topic, the response has its `topic_id`,
+`partitions` and `replication_factor`."""
 DELETE_TOPICS: Final = "delete_topics"
 CREATE_PARTITIONS: Final = "create_partitions"
-"""The outcome for each topic that got more partitions has the value topic_id."""
+"""This operation adds partitions to topics. For each topic that succeeds, the response has its
+`topic_id`."""
 ALTER_CONFIGS: Final = "alter_configs"
 ALTER_CREDENTIALS: Final = "alter_scram_credentials"
 ALTER_QUOTAS: Final = "alter_client_quotas"
 CREATE_ACLS: Final = "create_acls"
 DELETE_ACLS: Final = "delete_acls"
-"""Each filter's outcome has the value `removed`, a list of the deleted ACLs."""
+"""This operation deletes the ACLs that match filters. For each filter, the response lists the
+deleted ACLs under `removed`."""
 REASSIGN: Final = "reassign_partitions"
 REMOVE_BROKER: Final = "remove_broker"
 ADD_VOTER: Final = "add_voter"
-"""The controller responds once the broker has become a voter."""
+"""This operation makes a broker a voter of the metadata quorum. The controller responds once the
+change is committed in Raft."""
 REMOVE_VOTER: Final = "remove_voter"
-"""The controller responds once the broker has ceased to be a voter."""
+"""This operation removes a broker from the voters of the metadata quorum. The controller responds
+once the change is committed in Raft."""
 UPDATE_FEATURES: Final = "update_features"
 REPLACE_VOTER: Final = "replace_voter"
 """This gives the vote of a lost broker to another one. Only earlier releases send it."""
 RESERVE_STOP: Final = "reserve_stop"
-"""This requests the stop reservation, and returns whether the brokers now hold it."""
+"""This operation requests the stop reservation: a cluster-wide lock that lets only one container's
+brokers shut down at a time. It returns whether the requesting brokers now hold the lock."""
 BOOTSTRAP_STORE: Final = "found_store"
 """This asks the controller to name the key-value store's initial voters, and returns null."""
 FORGET_REMOTE_TOPIC: Final = "forget_remote_topic"
 """This reports that a deleted topic's objects were removed from the object store, and returns
 null."""
 SET_OWNER_TOKEN: Final = "set_owner_token"
-"""This replaces the object store's owner token if it still is `seen`, and returns whether it
-did."""
+"""This operation replaces the random token that proves that this cluster, and not a copy of it,
+owns its folder in the object store. It is a compare-and-swap against the argument `seen`, and
+returns whether it succeeded."""
 ALTER_WISHES: Final = "alter_wishes"
-"""This requests or cancels pending operations. An item without a kind cancels."""
+"""This operation starts or cancels long-running operations, such as decommissioning a broker. An
+item whose `kind` is null cancels those of its broker or partition."""
 RECREATE_LOST: Final = "recreate_lost_partitions"
 LIST_WISHES: Final = "list_wishes"
 """This lists the pending operations, as `metadata.cluster.reconciling.listing.encode_rows` encodes

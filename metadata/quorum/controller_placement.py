@@ -1,9 +1,11 @@
-"""Moves the controller to the voter with the best connections.
-
-A broker whose link to the leader is broken gets no entries, so its image is stale, even if a third
-one is connected to both: voters do not vote for a new leader while they have one. So a leader that
-misses a broker asks the voters for their connections, and transfers its leadership to one that is
+"""Transfers the leadership of the metadata quorum (the controller's role) to a voter that is
 connected to more brokers.
+
+A broker whose link to the controller is broken gets no entries of the metadata log, so its metadata
+is stale, even if a third broker reaches both. No election repairs that, because voters do not vote
+for a new leader while they have one. So a controller that cannot reach some broker asks the other
+voters which brokers they reach, and hands over to one that reaches more. The request has no
+arguments, and returns node ids:
 
     heard_voters  []  ->  [node, ...]
 """
@@ -29,8 +31,9 @@ log = get_logger()
 HEARD = "heard_voters"
 _NODES = Items(Int(0), high=2 * MAX_MEMBERS)
 LOOK_US = 1_000_000
-"""The connections are checked at this interval. A broker must be missing in two checks in a row, so
-that a quick restart causes no transfer."""
+"""The controller checks at this interval whether it is connected to all brokers. It only considers
+handing over its role if a broker is missing in two checks in a row, so that a quick restart causes
+no transfer."""
 
 
 class ControllerPlacement:
@@ -47,7 +50,8 @@ class ControllerPlacement:
         rpc.serve(HEARD, ANYTHING, self._serve)
 
     def start(self) -> None:
-        """Start the periodic checks."""
+        """Schedule the next periodic check of whether the controller is connected to all
+        brokers."""
         self._task.after(LOOK_US)
 
     def _heard(self) -> set[int]:

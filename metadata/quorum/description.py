@@ -1,13 +1,17 @@
-"""The state of the metadata quorum as its leader knows it, for DescribeQuorum.
+"""Serves the state of the metadata quorum, as its leader knows it, for Kafka's DescribeQuorum.
+
+The request between brokers has no arguments:
 
     describe_quorum  []  ->  [leader, term, commit, voters, observers]
 
-Leader is a node id. A row of voters or observers is `[node, directory, end, heard, caught up]`: the
-index of the replica's last entry, and the wall-clock times, in ms, when the leader last heard from
-it and when it last had the whole log. Each of the three may be UNKNOWN.
+`leader` is a node id. Each voter or observer is `[node, directory, end, heard, caught up]`. `end`
+is the index of the replica's last entry. `heard` and `caught up` are the wall-clock times, in ms,
+when the leader last heard from the replica, and when the replica last had the whole log. Each of
+these three may be UNKNOWN.
 
-A voter's end is the last entry that it acknowledged in this term: it is unknown until the first
-answer to a new leader. An observer's end is from its last fetch from this broker.
+For a voter, `end` is the last entry that it acknowledged in this term, so it is unknown until the
+voter first responds to a new leader. For an observer that fetches the log instead of being a Raft
+learner, `end` comes from its last fetch from this broker.
 """
 
 from __future__ import annotations
@@ -44,7 +48,8 @@ class QuorumMember(NamedTuple):
 
 
 class QuorumView(NamedTuple):
-    """The quorum as its leader sees it."""
+    """The state of the metadata quorum as its leader knows it, from which DescribeQuorum is
+    answered."""
 
     leader: int
     term: int

@@ -1,8 +1,10 @@
-"""The controller asks the brokers for their disks, and before a plan for their replicas too.
+"""Collects the brokers' reports on their disks and replicas for the controller, which needs them to
+place and move replicas.
 
     disk_report  null or an index of the metadata log  ->  `BrokerReport`
 
-With an index, a broker lists its replicas, once its image has that entry.
+With null, a broker only reports its disk. With an index, it first waits until it has applied that
+entry of the metadata log, and then also lists its replicas.
 """
 
 from __future__ import annotations
@@ -19,7 +21,8 @@ from raftlog.cbor_schema import BOOL, Int, Items, Maybe, Struct, tuple_of
 DISK_REPORT: Final = "disk_report"
 TIMEOUT_US: Final = 2_000_000
 LISTED_MAX: Final = 30_000
-"""Each list of a report is cut to this length, so that it fits in a frame."""
+"""A broker's report to the controller has at most this many replicas in each of its lists (led,
+offline and being copied), so that it fits in one network message."""
 _NUMBER: Final = Int(0)
 _NODES: Final = Items(_NUMBER, 256)
 _DISK: Final = Struct(
@@ -89,11 +92,12 @@ class KnownDisks:
     def measure(
         self, destinations: Collection[int], index: int, done: Callable[[Sizes | None], None]
     ) -> None:
-        """Call `done` with the partitions' sizes and the brokers' free space, to check a
-        reassignment.
+        """Collect the partitions' sizes and the brokers' free space, and pass them to `done`, so
+        that the caller can check whether a reassignment to the brokers `destinations` fits on their
+        disks.
 
-        If each destination could hold the contents of all disks, no broker is asked, and `done`
-        gets None.
+        If every destination has room for all the data of the cluster, no check is needed: no broker
+        is asked, and `done` gets None.
         """
 
         def reported(reports: Mapping[int, BrokerReport], earlier: frozenset[int]) -> None:

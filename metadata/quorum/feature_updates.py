@@ -23,7 +23,8 @@ _FEATURES: Final = Items(FEATURE, high=64)
 
 
 def serve_features(rpc: Rpc, features: tuple[FeatureRange, ...] = FEATURES) -> None:
-    """Serve SUPPORTED_FEATURES, which the controller may send to any broker."""
+    """Register the handler with which this broker tells the controller which feature levels it
+    supports. The controller may ask any broker before it raises the cluster's level."""
 
     def answer(sender: ReplicaId, arguments: Any, on_answer: OnAnswer) -> None:
         on_answer(RpcAnswer(_FEATURES.pack(features)))

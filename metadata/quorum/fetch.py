@@ -1,19 +1,21 @@
-"""Serves the metadata only to brokers of the former release that do not vote.
+"""Serves the metadata log by fetch requests, for brokers of an earlier release that are not voters
+of the metadata quorum.
 
-All other brokers replicate the metadata log with Raft. These fetch committed entries, or a snapshot
-of the image when those are compacted.
+All other brokers replicate the metadata log with Raft. The older ones fetch committed entries
+instead, or a snapshot of the metadata if those entries have been compacted.
 
-Two operations, with arguments and answers as CBOR lists:
+There are two operations, whose arguments and responses are CBOR lists:
 
     metadata_fetch     [next index, max bytes]  ->  [[term, leader or null, confirmed], rows]
     metadata_snapshot  [index or 0, cursor, max bytes]  ->  [index, cursor, data, done]
 
-A row is `[index, term, kind, base, span, payload]`. `rows` is null when entry `next index` has been
-compacted: the broker then reads a snapshot. Without new entries, the answer is delayed for up to
-POLL_US. A snapshot is an encoded image, sent in chunks. `index` 0 requests the newest; an answer
-with another index than requested means that the requested snapshot was dropped.
+Each row is an entry: `[index, term, kind, base, span, payload]`. `rows` is null when entry
+`next index` has been compacted: the broker then reads a snapshot. Without new entries, the response
+is delayed for up to POLL_US. A snapshot is sent in chunks. `index` 0 requests the newest; a
+response with another index than requested means that the requested snapshot was dropped.
 
-Any broker may answer, because applied entries are committed. It cannot know how far it is behind.
+Any broker may respond, because the entries that it has applied are committed. But it cannot know
+how far it lags behind the leader.
 """
 
 from __future__ import annotations
@@ -71,8 +73,8 @@ class MetadataSource:
         self._app = app
         self._polls: dict[int, _PendingFetch] = {}
         self._armed: dict[int, None] = {}
-        """A callback is registered for each of these indexes, to complete the fetches that wait for
-        it."""
+        """These are the indexes of the metadata log for which a `when_applied` callback is already
+        registered. The callback completes the fetches that wait for that entry."""
         self._kept: _EncodedImage | None = None
         self.asked: dict[ReplicaId, LastFetch] = {}
         """This has each broker's last fetch. Unregistered brokers are dropped whenever a new one is
@@ -131,7 +133,8 @@ class MetadataSource:
             self._answer(node)
 
     def _answer(self, node: int) -> None:
-        """Answer the pending fetch of `node`, if there is one, with the entries so far."""
+        """Complete the long-polling fetch of broker `node`, if it has one, with the entries of the
+        metadata log that are available now."""
         poll = self._polls.pop(node, None)
         if poll is not None:
             poll.timer.cancel()
@@ -149,8 +152,11 @@ class MetadataSource:
         on_answer(RpcAnswer([kept.index, cursor, part, done]))
 
     def _keep(self, wanted: int) -> _EncodedImage:
-        """Return the cached snapshot if it is the wanted or the current one, or else encode a new
-        one. Either way, restart its expiry timer."""
+        """Return an encoded snapshot of the metadata, to be sent in chunks.
+
+        The cached snapshot is reused if its index is `wanted` or the last applied index. Otherwise
+        a new one replaces it. Either way, the cache's expiry timer restarts.
+        """
         kept = self._kept
         present = self._app.applied
         if kept is None or kept.index not in (wanted, present):

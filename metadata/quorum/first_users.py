@@ -19,13 +19,17 @@ FILE_NAME: Final = "first-users"
 
 
 def write_first_users(fs: FileSystem, records: tuple[FirstUser, ...]) -> None:
-    """Write the file, atomically and durably."""
+    """Write the credentials and ACLs of a new cluster's initial users to the file `first-users` in
+    the data directory, atomically and durably."""
     replace_file(fs, FILE_NAME, encode_entry(records))
 
 
 def read_first_users(fs: FileSystem) -> tuple[FirstUser, ...]:
-    """Read the first users' records, or none if the file does not exist. Raises Misconfigured if it
-    has records of other types."""
+    """Read the credentials and ACLs of a new cluster's initial users from the file `first-users`.
+
+    Return an empty tuple if the file does not exist. Raises Misconfigured if it has other types of
+    records.
+    """
     if not fs.exists(FILE_NAME):
         return ()
     file = fs.open(FILE_NAME)

@@ -12,7 +12,8 @@ from raftlog.types import METADATA_GROUP, Configuration
 STORE_GROUP: Final = 2**63 - 1
 """This is the Raft group id of the embedded key-value store. Partitions' ids count up from 1."""
 STATE_DIRECTORIES: Final[Mapping[int, str]] = {METADATA_GROUP: "metadata", STORE_GROUP: "store"}
-"""The directory of each group's log, which is also its display name."""
+"""This maps the Raft group ids of the metadata and of the key-value store to the directories of
+their logs. The directory's name is also shown as the group's name."""
 METADATA_DIRECTORY: Final = STATE_DIRECTORIES[METADATA_GROUP]
 
 
@@ -23,9 +24,10 @@ def directory_of(group: int) -> str:
 
 
 def first_members(creation: bytes, properties: Properties) -> Configuration:
-    """Return the initial members of a Raft group that is not a partition.
+    """Return the initial Raft membership of a group that is not a partition, such as the metadata
+    quorum.
 
-    They come from `creation`, the group's creation data in the write-ahead log. If that is empty,
-    they are the voters that the directory was formatted with.
+    `creation` is the encoded membership that the write-ahead log recorded when the group was
+    created. If it is empty, the members are the voters that the data directory was formatted with.
     """
     return configuration_from_disk(0, creation) if creation else Configuration(properties.founders)

@@ -1,15 +1,17 @@
-"""Exchanges the partitions' leaders between brokers: deltas of the leader table as notices.
+"""Tells the other brokers who leads each partition, by one-way messages ("notices").
 
-For each connected peer, a broker tracks the version of its own table that was sent last. Changes of
-a few milliseconds are sent together; a new connection gets the whole table.
+Each broker has a versioned table of (Raft group, term, leader) rows. For each connected peer, it
+tracks the version that it sent last, and sends the rows that have changed since. Changes within a
+few milliseconds are sent together; a new connection gets the whole table.
 
-Brokers also pass on each other's rows, which bridges broken links. If all did, each broker would
-get every row from every other one. So it keeps a few *relays*, the connected brokers that follow it
-in the ring of node ids, and asks the rest for their own leaderships only:
+Brokers also forward each other's rows, which bridges broken links. If all did, each broker would
+get every row from every other one. So a broker takes forwarded rows only from a few *relays*, the
+connected brokers that follow it in the ring of node ids. It asks the rest to send only the
+partitions that they lead themselves:
 
     notice "leaders_own": true or false; false on a new connection
 
-Earlier releases ignore that notice, and remain relays.
+Earlier releases ignore that notice, and keep forwarding everything.
 """
 
 from __future__ import annotations
@@ -36,7 +38,8 @@ from raftlog.types import ReplicaId
 
 TOPIC = "leaders"
 RESIGNED = "leaders_resigned"
-"""Resignations travel under this name, since earlier releases would reject rows with NOBODY as
+"""This message type tells other brokers that partitions' leaders have resigned. It is separate from
+the one for new leaders, because earlier releases would reject a leader id of -1 (NOBODY) as
 malformed."""
 OUT_OF_SYNC = "out_of_sync"
 """This notice lists lagging followers. It is sent before the leaders, so that no new leader appears
@@ -45,7 +48,8 @@ OWN_ONLY = "leaders_own"
 RELAYS = 4
 BATCH_US = 5_000
 EARLY_GROUPS_MAX = 100_000
-"""The table keeps at most about this many rows for groups that this broker's image lacks so far."""
+"""A broker may hear of a partition's leader before the partition appears in its own metadata. It
+keeps at most about this many such early rows in its leader table."""
 _Body = list[list[object]]
 
 
@@ -63,9 +67,11 @@ class LeaderNotices:
         self._image = image
         self._sent: dict[int, int] = {}
         self._get_own_only: set[int] = set()
-        """These peers want only this broker's own leaderships, and no relayed rows."""
+        """These peers have asked this broker to send only the partitions that it leads itself, and
+        not to forward what it hears of other leaders."""
         self._send_own_only: set[int] = set()
-        """This broker has asked these peers to send only their own leaderships."""
+        """This broker has asked these peers to send only the partitions that they lead themselves,
+        and not to forward what they hear of other leaders."""
         self._pushes = PeriodicTask(reactor, "notices of leaders", self._push)
         rpc.listen(TOPIC, ROWS, self._receive)
         rpc.listen(RESIGNED, ROWS, self._receive)
@@ -77,20 +83,26 @@ class LeaderNotices:
         self._watchers.append(watcher)
 
     def local(self, group: int, term: int, leads: bool) -> None:
-        """Record that this broker leads `group` in `term`, confirmed, or that it resigned without a
-        known successor. Followers that were out of sync under the last leader remain so."""
+        """Record that this broker has become the leader of Raft group `group` in `term` or, if
+        `leads` is false, that it has resigned without a known successor. The other brokers are
+        notified.
+
+        Followers that were outside the ISR under the previous leader stay outside it.
+        """
         behind = tuple([node for node in self.table.out_of_sync(group) if node != self._me.node])
         if self.table.update(group, term, self._me.node if leads else NOBODY):
             self.table.set_out_of_sync(group, term, behind)
             self._changed()
 
     def local_out_of_sync(self, group: int, term: int, nodes: tuple[int, ...]) -> None:
-        """Record which followers are outside of `isr` in a group that this broker leads."""
+        """Record which followers are outside the ISR of a partition that this broker leads, and
+        notify the other brokers if that has changed."""
         if self.table.set_out_of_sync(group, term, nodes):
             self._schedule()
 
     def connected(self, node: int) -> None:
-        """Start sending to a newly connected broker, beginning with the whole table."""
+        """Start sending the partitions' leaders to a newly connected broker: first the whole leader
+        table, and then its changes."""
         self._sent[node] = 0
         self._send_own_only.discard(node)
         self._choose_relays()
@@ -162,8 +174,11 @@ class LeaderNotices:
                 self._schedule()
 
     def _notices(self, version: int, own_only: bool) -> tuple[LeaderDelta, dict[str, _Body]]:
-        """Return the table's changes after `version`, and the bodies of the notices that carry
-        them."""
+        """Build the messages for a peer that knows the leader table up to `version`.
+
+        Return the changes since that version, and the message bodies by message type. With
+        `own_only`, partitions that other brokers lead are left out.
+        """
         delta, me = self.table.since(version), self._me.node
         led = [row for row in delta.rows if (row.node == me if own_only else row.node != NOBODY)]
         resigned = [row for row in delta.rows if row.node == NOBODY]

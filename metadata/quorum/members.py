@@ -1,10 +1,12 @@
-"""The members of the metadata group: voters, and all other brokers as learners.
+"""Manages the membership of the metadata's Raft group: some brokers are voters, and all others are
+learners.
 
-The image says which brokers are to vote. The controller changes the group's configuration step by
-step (`raftlog.engine.reconfiguration`), and a new controller continues where the last one stopped.
+The metadata records which brokers should vote. The controller changes the group's Raft
+configuration towards that step by step (`raftlog.engine.reconfiguration`), and a new controller
+continues where the last one stopped.
 
-A voter that returns with a new directory is a new replica: it learns first, then it gets the vote
-of the former one.
+A voter that returns with a new data directory counts as a new replica. It first catches up as a
+learner, and then takes over the vote of its former replica.
 """
 
 from __future__ import annotations
@@ -32,8 +34,8 @@ _Wait = tuple[Callable[[set[int]], bool], Callable[[], None]]
 
 
 class QuorumMembers:
-    """Keeps the members of the metadata's Raft group in line with the image, while this broker is
-    the controller."""
+    """Changes the Raft configuration of the metadata quorum until it matches the voters and brokers
+    that the metadata records. It only acts while this broker is the controller."""
 
     def __init__(
         self,
@@ -51,8 +53,8 @@ class QuorumMembers:
         )
         self._waiting: list[_Wait] = []
         self._first: tuple[int, ...] = ()
-        """These were the voters when this broker became the controller. They apply while the image
-        records none."""
+        """These are the node ids that voted in the metadata quorum when this broker became the
+        controller. They count as the wanted voters until the metadata log records some."""
         replica.watch(self._image_changed)
         replica.on_applied = self._applied
 
@@ -65,7 +67,8 @@ class QuorumMembers:
         self._update()
 
     def record_voters(self) -> None:
-        """Record the voters if the feature level allows that and they are not recorded yet."""
+        """Write the metadata quorum's voters to the metadata log, unless they are already recorded
+        there or the cluster's feature level is too low for that record."""
         self._proposals.decide(
             lambda image: decide.record_voters(image, self._first),
             lambda voters: None,
@@ -73,16 +76,16 @@ class QuorumMembers:
         )
 
     def bootstrap_store(self, on_answer: OnAnswer) -> None:
-        """Record the present voters as the initial voters of the brokers' store, unless it has
-        some."""
+        """Make the metadata quorum's current voters the initial voters of the embedded key-value
+        store, unless the store may exist already."""
         voters = self._replica.group.node.configuration.voters
         decision = partial(decide.bootstrap_store, voters=voters)
         self._proposals.decide(decision, lambda result: on_answer(RpcAnswer()), on_answer)
 
     @property
     def voters(self) -> tuple[int, ...]:
-        """Return the node ids of the brokers that should vote, which Raft may not have reached
-        yet."""
+        """Return the node ids of the brokers that should vote in the metadata quorum. The actual
+        Raft configuration differs while a change is in progress."""
         return self._replica.image.voters or self._first
 
     def add(self, node: int, directory: bytes, done: Callable[[], None], failed: OnAnswer) -> None:

@@ -1,7 +1,8 @@
-"""Before tiering is turned on, every live broker proves that it sees what another has written.
+"""Tests that all live brokers reach the same object store, before tiered storage is turned on.
 
-The controller asks all of them to take one `ProofStep` after the other. A broker that is down, or
-joins later, uploads nothing until it sees the marker that the last step has left.
+The controller leads them through the steps of `ProofStep`: each writes a test object, reads another
+broker's, and deletes its own. Finally one broker writes a marker object. A broker that was down, or
+joins later, uploads nothing until it sees that marker.
 """
 
 from __future__ import annotations
@@ -27,23 +28,26 @@ class ProofStep(Enum):
     READ = "read"
     """Each broker reads another broker's test object, and finds it in a listing."""
     REMOVE = "remove"
-    """Each broker deletes its own test object."""
+    """In this step of the test that all brokers share one object store, each broker deletes the
+    test object that it wrote."""
     MARKER = "mark"
-    """One broker writes the marker object, which identifies the store as this cluster's."""
+    """In the last step of the test that all brokers share one object store, one broker writes a
+    marker object. The marker stays, and shows that this is the cluster's object store."""
 
 
 PROVE_STORE: Final = "prove_object_store"
-"""This operation asks a broker to take one `ProofStep`, and returns null."""
+"""With this operation, the controller asks a broker to do one step of the test that all brokers
+share one object store, such as writing a test object. It returns null."""
 ARGUMENTS: Final = tuple_of(step=OneOf(ProofStep), url=TEXT, token=Bytes(16), other=Int(0))
 STEP_US: Final = 6_000_000
-"""A broker completes a step within this time. All steps fit into the 30 s that clients usually
-wait."""
+"""A broker has this long for one step of the object store's test, such as writing a test object. So
+all steps together fit into the 30 s that clients usually wait."""
 _SLACK_US: Final = 1_000_000
 
 
 class ObjectStoreProofs:
-    """Runs the proofs that all live brokers share an object store. Concurrent requests for the same
-    URL share one proof."""
+    """Tests that all live brokers share one object store, by having them read each other's test
+    objects. Concurrent requests for the same URL share one test."""
 
     def __init__(
         self,

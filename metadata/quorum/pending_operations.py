@@ -1,13 +1,14 @@
-"""Keeps pending operations in memory while the feature level does not allow them in the metadata
-log.
+"""Keeps pending operations (long-running tasks, such as decommissioning a broker) in memory, while
+the cluster's feature level is too low to write them to the metadata log.
 
-Decisions see the operations in their image and change them by records, as at a higher level. But
-instead of logging those records, the controller sends all brokers a copy of all operations:
+The controller's decision functions work as at a higher level: they see the operations in the
+metadata, and return records that change them. But instead of logging those records, the controller
+sends every broker a complete copy of the operations:
 
     wishes  [term, number, [[kind, subject, nodes], ...]]
 
 (term, number) is the copy's version. Every broker keeps the newest copy, in case it becomes the
-controller. It also sends its copy to a broker that connects, or has sent an older one. So a
+controller. It also sends its copy to a broker that connects, or that has sent an older one. So a
 restarted broker gets the operations from those who elect it. Once the level is raised, the next
 decision writes them to the log.
 """
@@ -38,15 +39,18 @@ _OPERATIONS = Items(Struct(WishSet, OPERATION_FIELDS), ITEMS_MAX)
 _COPY = tuple_of(term=Int(0), number=Int(0), wishes=_OPERATIONS)
 _NEVER_CHANGED = (0, 0)
 LEARN_US = 3_000_000
-"""A new controller waits this long for newer copies from other brokers. Then its own copy
-supersedes any changes that earlier controllers made and shared with nobody."""
+"""At a low feature level, the list of pending operations (such as decommissions) is only in the
+brokers' memory. A new controller waits this long for other brokers to send a newer list. Then its
+own list supersedes any changes that earlier controllers shared with nobody."""
 FRESH_US = 10_000_000
-"""After the feature level was raised, a copy in memory is dropped once it is this old: by then the
-log has its operations, or they have ended."""
+"""Once the feature level allows pending operations (such as decommissions) in the metadata log, a
+broker drops its in-memory list of them this long after the controller last sent it. By then the
+operations are in the log, or have ended."""
 
 
 class PendingOperations:
-    """Makes the decisions that read or change pending operations, at any feature level."""
+    """Gives the controller access to long-running operations, such as decommissions, wherever they
+    are kept: in the metadata log or, at a low feature level, in the brokers' memory."""
 
     def __init__(
         self, reactor: Reactor, rpc: Rpc, app: MetadataReplica, proposals: Proposals
@@ -60,12 +64,14 @@ class PendingOperations:
         self._version = _NEVER_CHANGED
         self._led_term = self._led_since_us = 0
         self.learned = 0
-        """This counts the newer copies of the operations that other brokers have sent."""
+        """This counts how often another broker has sent a newer list of pending operations. The
+        controller plans its moves of replicas again when the count changes."""
         rpc.listen(NOTICE, _COPY, self._heard)
 
     @property
     def image(self) -> MetadataImage:
-        """Return the image after all proposed entries, with the operations in memory added."""
+        """Return the metadata as it will be once all proposed entries are committed, including the
+        pending operations (such as decommissions) that are only kept in memory."""
         image = self._proposals.image
         if (
             image.feature_level >= PENDING_OPERATIONS
@@ -80,8 +86,13 @@ class PendingOperations:
         done: Callable[[T], None],
         failed: OnAnswer,
     ) -> None:
-        """Decide as `Proposals.decide` does, but on an image that includes the operations in
-        memory."""
+        """Call `decide_on` with the metadata, commit the records that it returns, and call `done`
+        or `failed`.
+
+        Unlike in `Proposals.decide`, the metadata includes the pending operations (such as
+        decommissions) that are only kept in memory. At a low feature level, changes to them also
+        stay in memory.
+        """
         self._proposals.decide(partial(self._decision, decide_on), done, failed)
 
     def _decision(
@@ -104,7 +115,8 @@ class PendingOperations:
         return Decision(tuple([x for x in records if not isinstance(x, WishSet)]), result)
 
     def share(self) -> None:
-        """Send the controller's pending operations in memory to the other brokers."""
+        """Send the list of pending operations (such as decommissions) that are only kept in memory
+        to all other brokers, so that the next controller has it. Only the controller calls this."""
         self._shared_us, term = self._reactor.now_us(), self._app.group.node.term
         if term != self._led_term:
             self._led_term, self._led_since_us = term, self._shared_us
@@ -113,7 +125,9 @@ class PendingOperations:
         self._send(self._app.image.brokers.keys() - {self._app.group.node.me.node})
 
     def inform(self, node: int) -> None:
-        """Send this broker's copy of the operations to a broker that may have missed it."""
+        """Send broker `node` the in-memory list of pending operations (such as decommissions),
+        which it may have missed. Do nothing if the feature level already allows them in the
+        metadata log."""
         if self._version != _NEVER_CHANGED and self._app.image.feature_level < PENDING_OPERATIONS:
             self._send([node])
 

@@ -1,10 +1,13 @@
-"""The commit index of the metadata log, for brokers that must not use an outdated image.
+"""Lets a broker wait until its copy of the metadata is up to date, like a linearizable read with
+Raft's ReadIndex.
+
+The broker asks the controller for the index up to which the metadata log is committed and applied:
 
     metadata_position  []  ->  index
 
-The leader confirms its leadership after the request arrives, so the index covers every image that
-any broker had before. Once an image covers the index, anything missing in it was deleted or never
-existed.
+The controller confirms its leadership after the request arrives, so no broker had newer metadata
+before the request. Once the broker has applied the log up to that index, anything missing in its
+metadata was deleted or never existed.
 """
 
 from __future__ import annotations
@@ -25,7 +28,8 @@ _TIMEOUT_US = 5_000_000
 
 
 def serve_position(rpc: Rpc, app: MetadataReplica) -> None:
-    """Serve POSITION on a voter; only the leader answers with an index."""
+    """Register the handler that returns the metadata log's read index (Raft's ReadIndex). Only the
+    controller responds with an index; other brokers respond with NOT_CONTROLLER."""
 
     def serve(sender: ReplicaId, arguments: Any, on_answer: OnAnswer) -> None:
         def confirmed(outcome: Outcome) -> None:
@@ -44,8 +48,8 @@ def serve_position(rpc: Rpc, app: MetadataReplica) -> None:
 
 
 def catch_up(client: ControllerClient, on_done: Callable[[bool], None]) -> None:
-    """Call back with True once the image here covers everything committed before this call; with
-    False after a time-out."""
+    """Wait until this broker has applied all metadata that was committed before this call, and then
+    call `on_done(True)`. After a timeout or an error, call `on_done(False)`."""
 
     def answered(answer: RpcAnswer) -> None:
         if answer.error is None:

@@ -65,8 +65,14 @@ class Proposals:
         *,
         at_once: bool = False,
     ) -> None:
-        """Make a decision on the pending image, propose it, and call `done` or `failed` once the
-        outcome is final. With `at_once`, a decision that needs no entry does not wait."""
+        """Call `decide_on` with the metadata as of all proposed entries, and propose the records
+        that it returns as one entry of the metadata log.
+
+        `done` gets the result once it is certain, which means that the entry is committed. `failed`
+        gets a refusal, or the loss of leadership. A result or refusal without records waits for
+        earlier entries to commit or for a majority to confirm this leader, unless `at_once` is
+        true.
+        """
         try:
             decision = decide_on(self._pipeline.image)
             if decision.records:

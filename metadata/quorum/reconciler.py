@@ -49,8 +49,8 @@ LOOK_US = 1_000_000
 SOON_US = 50_000
 """A plan begins this long after a change, so that several changes share one plan."""
 PARTITIONS_PER_PAUSE = 2_000
-"""A plan examines all partitions, so the pause between plans grows by its base length for every
-this many partitions."""
+"""Planning the moves of replicas examines every partition, so larger clusters plan less often: the
+pause between plans is multiplied by `1 + partitions // PARTITIONS_PER_PAUSE`."""
 STUCK_US = 3_000_000
 """A problem becomes a warning after this long. Shorter ones come with every election."""
 WARNINGS_MAX = 20
@@ -71,7 +71,12 @@ class Reconciler:
         hears: Callable[[ReplicaId], bool],
         restart_us: int,
     ) -> None:
-        """A destination that has been fenced for `restart_us` is replaced."""
+        """Set up the planning of replica moves, which starts when this broker becomes the
+        controller.
+
+        `restart_us` is how long a broker's restart may take. If the destination of a move has been
+        fenced for longer, another broker is chosen.
+        """
         self._reactor = reactor
         self._rpc = rpc
         self._app = app
@@ -83,12 +88,14 @@ class Reconciler:
         self._is_active = False
         self._planning: Task | None = None
         self._news = Wakeup(reactor)
-        """This is set when something has changed since the last plan began."""
+        """This event wakes the task that plans the moves of replicas. It is set when the metadata
+        or the brokers' disks have changed since the last plan began."""
         self._may_be_uneven = False
         self._usable: dict[int, int] = {}
         """This has the percentage of each broker's disk that automatic balancing may use."""
         self._signs: object = None
-        """This summarizes the last poll of the disks. A different summary triggers a new plan."""
+        """This is a summary of the last poll of the brokers' disks, such as which are full or have
+        offline replicas. When it changes, the moves of replicas are planned again."""
         self._history = ReconcilerHistory()
         self._plan: ReconcilerPlan | None = None
         self._problems = Durations[tuple[str, str]]()
@@ -98,8 +105,12 @@ class Reconciler:
         app.watch_leadership(self._leadership)
 
     def stuck(self) -> dict[str, str]:
-        """Return a warning for each stuck operation or move, mapped to the topic that it names or
-        to "". Only the controller has any."""
+        """Return warnings about partition moves and broker operations (such as decommissions) that
+        have been stuck for STUCK_US.
+
+        Each key is a warning's text, and its value is the topic that the text names, or "". The
+        result is empty except on the controller.
+        """
         return dict(sorted(self._problems.at_least(STUCK_US, self._reactor.now_us())))
 
     def incomplete(self) -> dict[str, str]:
@@ -111,8 +122,8 @@ class Reconciler:
         return dict(islice(found, WARNINGS_MAX))
 
     def connected(self, node: int) -> None:
-        """Send the pending operations in memory to a broker that has connected, and may have lost
-        them."""
+        """Send a newly connected broker the pending operations (such as decommissions) that are
+        only kept in memory. It has lost them if it restarted."""
         self._controller.pending_operations.inform(node)
 
     # --- operators
@@ -156,8 +167,13 @@ class Reconciler:
             self._news.set()
 
     def _note_settings(self) -> bool:
-        """Return whether balancing was enabled, or may now use another broker or more of a disk.
-        Other changes of settings are no reason to undo operators' reassignments."""
+        """Record which brokers and how much disk space automatic balancing may use, and return
+        whether that has grown: balancing was enabled, a broker stopped draining, or the disk limit
+        rose.
+
+        Only then is the cluster balanced again. Other changes of settings are no reason to undo
+        operators' reassignments.
+        """
         image, settings = self._app.image, self._settings()
         takers = [node for node in image.brokers if not is_draining(image, node)]
         before = self._usable
@@ -210,7 +226,8 @@ class Reconciler:
     # --- planning
 
     def _restart(self) -> None:
-        """Drop the last plan and the one that is being made. The controller then plans anew."""
+        """Discard the last plan of replica moves, and cancel the task that is planning. If this
+        broker is the controller, start a new task."""
         if self._planning is not None:
             self._planning.cancel()
         self._plan = None
@@ -227,7 +244,11 @@ class Reconciler:
         return pause_us * (1 + len(self._app.image.groups) // PARTITIONS_PER_PAUSE)
 
     async def _reconcile(self) -> bool:
-        """Make one plan and propose it. Return whether another is needed if nothing changes."""
+        """Plan the next moves of replicas and voters, and commit them to the metadata log.
+
+        Return True if work remains, so that the caller must plan again even if nothing in the
+        cluster changes.
+        """
         if not self._may_have_work(self._controller.pending_operations.image):
             self._plan, self._problems = None, Durations()
             return False
@@ -262,7 +283,8 @@ class Reconciler:
         return result
 
     async def _make_plan(self, image: MetadataImage) -> ReconcilerPlan:
-        """Ask the brokers for their replicas, and plan on a thread."""
+        """Collect the brokers' reports on their disks and replicas, and compute the next moves of
+        replicas and voters from them in a worker thread."""
         ask = partial(collect, self._rpc, self._heard(), self._app.applied)
         reports, earlier = await Call[tuple[Mapping[int, BrokerReport], frozenset[int]]](
             lambda done: ask(lambda reports, earlier: done((reports, earlier)))

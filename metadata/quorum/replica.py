@@ -45,8 +45,12 @@ class MetadataReplica(MachineReplica[ImageDelta]):
         self.before_command = self._note_level
 
     def start(self, engine: Engine, group_id: int, hard_state: HardState) -> None:
-        """Report the feature levels in unapplied entries to `before_level`, and start the replica.
-        Without a majority, those entries might never be applied here."""
+        """Start this replica of the metadata log.
+
+        First, pass each feature level that a stored but unapplied entry sets to the `before_level`
+        callback. The callback must hear of them now, because without a majority those entries might
+        never be applied here.
+        """
         for entries in self.unapplied():
             for entry in entries:
                 if entry.kind is EntryKind.DATA:
@@ -63,8 +67,12 @@ class MetadataReplica(MachineReplica[ImageDelta]):
             yield entries
 
     def before_level(self, callback: Callable[[int], None]) -> None:
-        """Register a callback that gets a feature level before an entry or snapshot with that level
-        is written. At startup, it also gets the levels that are already stored."""
+        """Register a callback that is called with a feature level before an entry or snapshot with
+        that level is stored. At startup, it also gets the levels that are already stored.
+
+        The broker uses this to mark its data directory, so that releases that cannot read the
+        level's formats refuse to open it.
+        """
         self.machine.before_level = callback
 
     def _note_level(self, command: bytes) -> None:
@@ -73,7 +81,8 @@ class MetadataReplica(MachineReplica[ImageDelta]):
 
     @property
     def image(self) -> MetadataImage:
-        """The newest committed image this broker knows."""
+        """Return the newest committed metadata that this broker has applied, as an immutable
+        value."""
         return self.machine.image
 
     def watch(self, watcher: Watcher) -> None:
@@ -81,11 +90,15 @@ class MetadataReplica(MachineReplica[ImageDelta]):
         self.machine.watch(watcher)
 
     def save(self) -> Iterator[bytes]:
-        """Yield a snapshot of the image, at the position of the last applied entry. The previous
-        release continues from that position, both in its log and in observers' fetches."""
+        """Yield an encoded snapshot of the metadata, in chunks.
+
+        The snapshot has the position of the last applied entry of the log, because a broker of the
+        previous release resumes from that position, whether it replicates the log or fetches it.
+        """
         return snapshot_parts(self.image, self.log.position(self.applied))
 
     def offline(self, reason: str) -> None:
-        """Report the damage to the broker, then go offline."""
+        """Take this replica of the metadata log out of service because it is damaged. The broker's
+        `on_offline` callback gets the reason first."""
         self._on_offline(reason)
         super().offline(reason)

@@ -1,7 +1,9 @@
-"""Grants and releases the stop reservation, which lets only one container's brokers stop at a time.
+"""Grants and releases the stop reservation: a cluster-wide lock that a container takes before it
+shuts down, so that only one container's brokers stop at a time.
 
-The reservation is in the metadata log, without a timestamp. Each broker measures its age from when
-it applied the record, so neither a wrong clock nor a new controller shortens it.
+The reservation is a record in the metadata log, without a timestamp. It expires, and each broker
+measures its age from when it applied the record. So neither a wrong clock nor a new controller
+makes it expire early.
 """
 
 from __future__ import annotations
@@ -18,14 +20,18 @@ from raftlog.boundary import PeriodicTask
 from raftlog.seams import Reactor
 
 RESERVED_US: Final = 120_000_000
-"""A reservation expires after this long, which is far longer than a shutdown takes. Once a broker
-is down, the leaders of its partitions notice that anyway."""
+"""The lock that lets one container's brokers shut down expires after this long, which is far longer
+than a shutdown takes. It need not last until they are back: once a broker is down, the leaders of
+its partitions notice that by themselves."""
 LOOK_US: Final = 250_000
 
 
 class StopReservations:
-    """Grants the stop reservation, and releases it when it expires or its holders have restarted.
-    Every broker has an instance, but only the controller's acts."""
+    """Grants the cluster-wide lock that lets only one container's brokers shut down at a time, and
+    releases it when it expires or its holders have restarted.
+
+    Every broker has an instance, but only the one on the controller acts.
+    """
 
     def __init__(
         self,
@@ -43,7 +49,8 @@ class StopReservations:
         app.watch(self._image_changed)
 
     def reserve(self, arguments: Any, on_answer: OnAnswer) -> None:
-        """Serve the operation RESERVE_STOP."""
+        """Serve a request for the cluster-wide lock that lets one container's brokers shut down.
+        The response says whether it was granted."""
         self._proposals.decide(
             lambda image: stops.reserve_stop(image, *arguments),
             lambda is_granted: on_answer(RpcAnswer(is_granted)),

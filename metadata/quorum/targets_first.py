@@ -1,4 +1,9 @@
-"""Lets one request create delay topics and their targets, in whichever order it lists them."""
+"""Orders the topics of one CreateTopics request so that each delay topic is created after its
+target.
+
+A delay topic holds records until they are due, and then delivers them to its target topic, which
+must exist first. The request may list the two in any order.
+"""
 
 from __future__ import annotations
 
@@ -11,22 +16,26 @@ from metadata.settings.delays import DELAY_TARGET
 
 
 class TargetsFirst:
-    """Holds back each delay topic of a request until its target is created or refused."""
+    """Postpones the creation of each delay topic in a CreateTopics request until its target topic
+    (to which it delivers due records) has been created or refused."""
 
     def __init__(
         self,
         configs: Mapping[str, Mapping[str, str]],
         later: Callable[[Callable[[], None]], object],
     ) -> None:
-        """`configs` are the settings of the request's topics, by name."""
+        """Find the topics of a CreateTopics request that must wait for another one, their
+        `delay.target.topic`. `configs` has each topic's settings by name, and `later` schedules a
+        callback."""
         self._later = later
         self._targets = {name: own.get(DELAY_TARGET, "").strip() for name, own in configs.items()}
         delay_topics: dict[str, list[str]] = {}
         for name, target in self._targets.items():
             delay_topics.setdefault(target, []).append(name)
         self._waiting: dict[str, list[Callable[[], None]]] = {}
-        """This has the creations that wait for each target. Delay topics whose targets form a cycle
-        wait for nothing, and are refused."""
+        """This maps the name of a topic in the request to the callbacks that create the delay
+        topics which deliver to it. Delay topics whose targets form a cycle do not wait, and are
+        refused."""
         reached = [
             name for name, target in self._targets.items() if not target or target not in configs
         ]
@@ -38,7 +47,8 @@ class TargetsFirst:
         self._imagined: dict[str, MetadataImage] = {}
 
     def begin(self, name: str, create: Callable[[], None]) -> None:
-        """Call `create` now, or after the topic's target if this request creates that too."""
+        """Call `create` for topic `name` now, unless it is a delay topic whose target topic is
+        still to be created by the same request. In that case, call it after the target."""
         waiting = self._waiting.get(self._targets[name])
         if waiting is None:
             create()
@@ -57,8 +67,12 @@ class TargetsFirst:
         image: MetadataImage,
         create: Callable[[MetadataImage], Decision[CreatedTopic]],
     ) -> Decision[CreatedTopic]:
-        """Validate a topic's creation without records, as if its already validated target
-        existed."""
+        """Do a dry run of a topic's creation, as for `validate_only`: return the result, but no
+        records to write.
+
+        If the topic is a delay topic whose target has passed its own dry run in this request,
+        validate it as if that target existed.
+        """
         image = self._imagined.get(self._targets[name], image)
         decision = create(image)
         if name in self._waiting:

@@ -1,10 +1,14 @@
-"""Waits until a new topic can be used through any broker, which must know the topic's leaders.
+"""Waits until all brokers know the leaders of a new topic, so that clients can use it through any
+of them.
+
+The waiting broker sends every broker this request:
 
     leaders_known  [index, [topic id, ...], time-out in us]  ->  bool
 
-A broker answers true as soon as its image covers `index` and its leader table has a leader for
-every partition of the topics, and false after the time-out. Partitions without a majority of
-connected replicas are ignored, because they cannot have a leader from this broker's view.
+A broker responds with true as soon as it has applied the metadata log up to `index` and knows a
+leader for every partition of the topics, and with false after the timeout. It ignores the
+partitions for which it is not connected to a majority of the replicas, because it cannot expect a
+leader for them.
 """
 
 from __future__ import annotations
@@ -24,28 +28,33 @@ from raftlog.types import ReplicaId
 LEADERS_KNOWN = "leaders_known"
 _ARGUMENTS = tuple_of(index=Int(0), topics=Items(Bytes(16), high=100_000), timeout_us=Int())
 ROUND_US = 1_000_000
-"""One request waits at most this long. A connected broker that returned false is asked again."""
+"""A broker that is asked whether it knows a new topic's leaders waits at most this long for them
+before it responds with false. It is then asked again, if it is still connected."""
 LATE_US = 2_000_000
-"""A response may take this much longer than its timeout. After that, the broker counts as dead."""
+"""A broker's response to `leaders_known` (does it know a new topic's leaders?) may arrive this much
+later than the request's timeout. After that, the broker is no longer waited for."""
 FIRST_ELECTION_US = 5_000_000
 """A new topic is shown to clients after this time, even without its leaders."""
 WAITS_MAX = 10_000
-"""At most this many requests wait. Further ones get true at once: at worst, a client has to retry
-its first request."""
+"""A broker holds at most this many requests that wait for it to learn the leaders of new topics.
+Further ones get true at once: at worst, a client has to retry its first request to the topic."""
 
 
 class _Wait:
-    """A pending request of another broker."""
+    """A `leaders_known` request that waits until this broker knows the leaders of some new
+    topics."""
 
     __slots__ = ("forget", "missing", "on_answer", "timer")
 
     def __init__(self, on_answer: OnAnswer) -> None:
         self.missing: list[Partition] | None = None
-        """These partitions have no known leader. It is None until the image has the topics."""
+        """These are the requested topics' partitions for which no leader is known yet. It is None
+        until this broker has applied the metadata log's entry that created the topics."""
         self.on_answer = on_answer
         self.timer: Timer
         self.forget: Callable[[], None] = lambda: None
-        """Calling this cancels the wait for the image."""
+        """Calling this cancels the callback that waits for the metadata log's entry that created
+        the topics."""
 
 
 class TopicVisibility:
@@ -62,9 +71,13 @@ class TopicVisibility:
         hears: Callable[[ReplicaId], bool],
         has_caught_up: Callable[[], bool],
     ) -> None:
-        """`hears(replica)` says whether a broker is this one, or is connected and responsive.
-        `has_caught_up()` says whether the image has all metadata from before this process
-        started."""
+        """Start tracking the leaders of new topics, and serve other brokers' `leaders_known`
+        requests.
+
+        `hears(replica)` says whether a broker is this one, or is connected and responsive.
+        `has_caught_up()` says whether this broker has applied all metadata from before its process
+        started.
+        """
         self._reactor = reactor
         self._rpc = rpc
         self._me = me
@@ -105,8 +118,9 @@ class TopicVisibility:
     def when_everywhere(
         self, index: int, topics: Sequence[bytes], due_us: int, on_done: Callable[[], None]
     ) -> None:
-        """Call back once: when this broker and every connected live one know the leaders of
-        `topics`, which the entry `index` created, or at `due_us`."""
+        """Call `on_done` once all connected, unfenced brokers, including this one, know the leaders
+        of `topics`, or at the deadline `due_us`. `index` is the metadata log's entry that created
+        the topics."""
         others = [broker.replica for broker in self._app.image.unfenced()]
         asked = {self._me, *filter(self._hears, others)}
         left = len(asked)
@@ -124,8 +138,12 @@ class TopicVisibility:
         self, replica: ReplicaId, what: list[Any], due_us: int, on_done: Callable[[], None]
     ) -> None:
         def answered(answer: RpcAnswer) -> None:
-            """Ask again after false. An error means that the broker is down or runs an earlier
-            release, so it is not waited for."""
+            """Ask the broker again if it does not know the new topics' leaders yet, and time
+            remains.
+
+            An error means that the broker is down or runs an earlier release, so it is not waited
+            for.
+            """
             again = answer.value is False and self._reactor.now_us() < due_us
             if again and self._hears(replica):
                 self._ask(replica, what, due_us, on_done)
@@ -166,8 +184,9 @@ class TopicVisibility:
                 self._answer(wait, known=True)
 
     def _are_led(self, missing: list[Partition]) -> bool:
-        """Return whether all partitions in `missing` have a leader, or cannot have one. Those found
-        so are removed from the list, so that they are not checked again."""
+        """Return whether every partition in `missing` has a known leader, or has too few connected
+        replicas to elect one. Partitions that pass are removed from the list, so that they are not
+        checked again."""
         while missing and self._needs_nothing(missing[-1]):
             missing.pop()
         return not missing

@@ -66,7 +66,8 @@ class SettingParser(Protocol):
 
     @property
     def allowed(self) -> str:
-        """Describe the allowed values, in words that complete the message "... is not"."""
+        """Describe the allowed values for error messages, as a phrase that completes "NAME = VALUE
+        is not ..."."""
 
     def parse(self, text: str) -> ConfigValue:
         """Return the parsed value. Raises ValueError, optionally with a reason, if it is not
@@ -185,10 +186,11 @@ class Never:
 
 @dataclass(frozen=True, slots=True)
 class Lenient:
-    """Accepts every value that Kafka does (`kafkas`), although only those of `own` have full
+    """Parses a setting for which Kafka allows more values than quorate implements. It accepts all
+    that the parser `kafkas` does, but only those that the parser `own` accepts have their full
     effect.
 
-    A number outside the range of `own` counts as the nearest one inside, and any other value as
+    A number outside the range of `own` is clamped to it, and any other value is treated as
     `instead`. Releases below feature level 8 only accept the values of `own`.
     """
 
@@ -209,7 +211,8 @@ class Lenient:
         return self.own.parse(self.instead)
 
     def is_own(self, text: str) -> bool:
-        """Return whether the value takes effect as it is, without being clamped or replaced."""
+        """Return whether quorate implements this value of the setting as it is. Other values that
+        Kafka allows are accepted, but clamped or replaced."""
         try:
             self.own.parse(text)
         except ValueError:

@@ -47,7 +47,9 @@ class ConfigSource(IntEnum):
 
 
 class BrokerLayers(NamedTuple):
-    """A broker's settings as text, by the broker's names, highest precedence first."""
+    """The three sources of a broker's settings, highest precedence first: its own dynamic settings,
+    the cluster's dynamic defaults, and its static settings. Each maps broker-level names to values
+    as text."""
 
     dynamic: Mapping[str, str] = _EMPTY
     """These dynamic settings apply to this broker only."""
@@ -97,8 +99,9 @@ class TopicEntries:
         }
 
     def made_of(self, layers: BrokerLayers) -> bool:
-        """Return whether this object was built from these very layers. Comparing identities is
-        enough, because a new image reuses the mappings that did not change."""
+        """Return whether this object was built from exactly these broker settings, so that it can
+        be reused. Comparing the mappings by identity is enough, because the metadata reuses those
+        that did not change."""
         return all(one is other for one, other in zip(self._layers, layers, strict=True))
 
     def of(self, overrides: Mapping[str, str]) -> dict[str, ConfigEntry]:
@@ -183,7 +186,8 @@ class TopicConfig:
 
     kind: TopicKind
     state: TopicState
-    """The kind and the state are derived. Each of the other fields is a setting."""
+    """`kind` (ordinary, delay or internal) and `state` (such as being restored) are derived from
+    the topic's name and settings. Each of the other fields is the value of one setting."""
     cleanup_policy: str
     """The policy is "compact", "delete", "compact,delete", or empty."""
     compaction_requested_ms: int
@@ -209,8 +213,9 @@ class TopicConfig:
     leader_replication_throttled_replicas: frozenset[str]
     local_retention_bytes: int
     local_retention_ms: int
-    """-2 means the same as the retention of the whole log. `local_bytes` and `local_ms` resolve
-    that."""
+    """For this field and `local_retention_bytes`, -2 means the same as `retention.ms` or
+    `retention.bytes`, as in Kafka. The properties `local_ms` and `local_bytes` return the resulting
+    limits."""
     max_compaction_lag_ms: int
     max_message_bytes: int
     message_timestamp_after_max_ms: int
@@ -222,7 +227,8 @@ class TopicConfig:
     remote_log_copy_disable: bool
     remote_log_delete_on_disable: bool
     remote_log_restore_from: str
-    """The folder of the topic that this one is restored from, or empty."""
+    """If this topic is restored from another topic's segments in the object store, this is that
+    topic's folder there. Otherwise it is empty."""
     remote_log_restore_into: str
     remote_log_restore_offsets: str
     remote_storage_enable: bool
@@ -236,12 +242,14 @@ class TopicConfig:
 
     @property
     def compacts(self) -> bool:
-        """Is only the latest record of each key kept?"""
+        """Return whether `cleanup.policy` includes `compact`, which keeps the latest record of each
+        key."""
         return "compact" in self.cleanup_policy
 
     @property
     def deletes(self) -> bool:
-        """Are old segments deleted by age and size?"""
+        """Return whether `cleanup.policy` includes `delete`, which removes old segments by age and
+        size."""
         return "delete" in self.cleanup_policy
 
     @property

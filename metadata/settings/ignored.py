@@ -201,4 +201,5 @@ GROUPS: tuple[UnreadSetting, ...] = (
     UnreadSetting("streams.assignor.name", STRING, "sticky"),
     UnreadSetting("streams.rack.aware.assignment.tags", LIST, ""),
 )
-"""Settings of single groups that are accepted without effect."""
+"""These settings of Kafka can be set for an individual consumer, share or streams group. They are
+accepted, but have no effect here."""

@@ -1,12 +1,13 @@
-"""Defines the kinds of topics and their states, as two tables of what each allows.
+"""Defines what each kind of topic (ordinary, delay or internal) allows, and what each state (such
+as open, or being restored) allows.
 
 A topic has one kind, and each of its partitions is in one state. An action is allowed if both the
-kind's row and the state's row allow it. Other code reads the rows' fields, and does not look at the
-settings that select a row:
+`TopicKind` and the `TopicState` allow it. Other code reads the fields of these objects, and not the
+topic settings from which they follow:
 
 | Question | Decided in |
 |---|---|
-| who may append or trim | `partitions.replicas.admission` |
+| who may append or delete records | `partitions.replicas.admission` |
 | what retention deletes | `PartitionReplica.kept_from` |
 | which settings may be combined | `metadata.cluster.decisions.kinds` |
 | how a topic is restored or mirrored | `partitions.copy.cluster.describing` |
@@ -32,14 +33,17 @@ class PartitionWriter(Enum):
     PRODUCER = auto()
     """A client produces records."""
     DELIVERY = auto()
-    """A broker delivers a delay topic's due records, or a share group's dead letters."""
+    """The writer is a broker that appends the records of a delay topic that have become due, or the
+    records that a share group has given up on (dead letters)."""
     COPIER = auto()
-    """A restore or a mirror imports batches at their own offsets."""
+    """The writer is a restore from a backup, or a mirror of another cluster. It appends batches
+    with their original offsets."""
     COORDINATOR = auto()
-    """A coordinator stores its state."""
+    """The writer is a group, transaction or share coordinator, which stores its state in an
+    internal topic."""
     MARKER = auto()
-    """A transaction marker is written. That is never refused, so no kind or state lists this
-    writer."""
+    """The write is a transaction's commit or abort marker. Markers are never refused, so no
+    `TopicRules.writers` needs to list this value."""
 
 
 class Retention(Enum):
@@ -54,26 +58,32 @@ class CopyPolicy(Enum):
     """Says whether restores and mirrors copy a kind of topic."""
 
     SAME_KIND = auto()
-    """The copy has the same kind. It is filled first, so the kind must allow FILLING and the
-    COPIER."""
+    """A restore or a mirror creates its copy as the same kind of topic: a delay topic stays a delay
+    topic. Such a kind must allow the state FILLING and the writer COPIER, with which the records
+    are imported."""
     LEFT_OUT = auto()
-    """Topics of this kind are not copied. This only works for a kind that a topic's name
-    selects."""
+    """Restores and mirrors skip topics of this kind. That only works for a kind that is recognized
+    by the topic's name, as internal topics are, and not by a setting."""
 
 
 @dataclass(frozen=True, slots=True, eq=False, kw_only=True)
 class TopicRules:
-    """The rules that both a kind of topic and a state of a topic have."""
+    """The common base of `TopicKind` (such as delay topic) and `TopicState` (such as being
+    restored). It says who may write to such a topic, and what retention may delete."""
 
     name: str
     """The name completes the sentence "The topic is ..." in error messages."""
     setting: str = ""
-    """A topic has this kind or state if this setting of its own is neither empty nor false."""
+    """This names the topic setting that selects this kind or state of topic, such as
+    `delay.target.topic`. It does so if the topic itself has a value for it that is neither empty
+    nor false."""
     writers: tuple[PartitionWriter, ...]
     error: str = "POLICY_VIOLATION"
-    """A writer that is not in `writers` gets the Kafka error of this name."""
+    """This is the name of the Kafka error with which a write is refused if this kind or state of
+    topic does not allow its writer."""
     advice: str = ""
-    """This advice ends the message that a refused writer gets."""
+    """When a write to the topic is refused, this hint is appended to the error message, such as
+    "clients may only read it"."""
     retention: Retention = Retention.ANY_RECORD
 
     def is_selected_by(self, own: Mapping[str, str]) -> bool:
@@ -83,12 +93,16 @@ class TopicRules:
 
 @dataclass(frozen=True, slots=True, eq=False, kw_only=True)
 class TopicState(TopicRules):
-    """A phase in the life of a topic. Its setting can only be given when the topic is created."""
+    """A phase in the life of a topic, such as being open for producers or being restored, with what
+    it allows. If a topic setting selects the state, that setting can only be given when the topic
+    is created."""
 
     participle: str = ""
-    """For a state with a setting, it completes the sentence "The topic cannot be ..."."""
+    """This describes the state in the error message "TOPIC cannot be ...", such as "restored from
+    the object store". Only states that a topic setting selects need it."""
     writes_markers: bool = True
-    """If this is false, the end of a transaction is acknowledged without writing a marker."""
+    """If this is false, a partition in this state acknowledges a request to write a transaction's
+    commit or abort marker without appending anything."""
 
 
 @dataclass(frozen=True, slots=True, eq=False, kw_only=True)
@@ -96,17 +110,19 @@ class TopicKind(TopicRules):
     """A kind of topic, such as ordinary, delay or internal, with what it allows."""
 
     begins_as: tuple[TopicState, ...] = ()
-    """A topic of this kind can be created in these states, besides OPEN."""
+    """A topic of this kind can be created in these special states, such as being restored. Every
+    kind can be created in the normal state, OPEN."""
     can_be_compacted: bool = True
     can_be_tiered: bool = True
     can_be_trimmed: bool = True
-    """If this is false, DeleteRecords fails with `error`. Retention and copiers are not
-    affected."""
+    """If this is false, clients' DeleteRecords requests for such a topic are refused, with the
+    Kafka error in `error`. Deletion by retention, restores and mirrors is not affected."""
     fixed_settings: tuple[str, ...] = ()
-    """Clients cannot change these settings of a topic of this kind."""
+    """These topic settings, such as `retention.ms` of an internal topic, cannot be changed after a
+    topic of this kind has been created."""
     stays_because: str = ""
-    """If this is not empty, the setting that selects the kind cannot be removed, for this
-    reason."""
+    """If this is not empty, a topic of this kind can never become another kind, as a delay topic
+    cannot become an ordinary one. The text is the reason that the error message gives."""
     copy: CopyPolicy
 
 
@@ -137,16 +153,20 @@ RESTORING: Final = TopicState(
     writers=_ALL_BUT_COPIERS,
     retention=Retention.NOTHING,
 )
-"""The setting that selects RESTORING is never removed. A partition becomes OPEN as soon as its log
-refers to all the restored segments."""
+"""This is the state of a topic that is being restored from segments in the object store.
+
+The topic keeps the setting `remote.log.restore.from` forever. So each partition leaves the state by
+itself, as soon as its log refers to all the restored segments.
+"""
 CLOSING: Final = TopicState(
     name="becoming a delay topic",
     writers=(),
     error="NOT_ENOUGH_REPLICAS",
     advice="send the batch again",
 )
-"""While a topic becomes a delay topic, a leader that has confirmed that its partition is empty
-keeps it empty for a moment."""
+"""This state briefly refuses all writes while an ordinary topic is turned into a delay topic, which
+requires it to be empty. A leader enters it after confirming that its partition is empty, so that it
+stays so."""
 OPENING: Final = TopicState(
     name="a delay topic that this node has not opened yet",
     writers=(),
@@ -154,8 +174,9 @@ OPENING: Final = TopicState(
     advice="it takes no records until its metadata is up to date",
     retention=Retention.NOTHING,
 )
-"""Until a broker's metadata is current, a delay topic refuses writes: a batch without the delay
-topic's stamp would be due at the wrong time."""
+"""In this state a delay topic's partition refuses writes, because its broker's metadata is not up
+to date yet and the broker has not begun to handle delays. A batch appended now would not get the
+timestamps from which due times are computed, and would be delivered at the wrong time."""
 STATES: Final = (OPEN, FILLING, RESTORING, CLOSING, OPENING)
 
 ORDINARY: Final = TopicKind(
@@ -198,5 +219,9 @@ def kind_of(topic: str, own: Mapping[str, str]) -> TopicKind:
 
 
 def state_of(own: Mapping[str, str]) -> TopicState:
-    """Return the state that a topic's settings select. `PartitionReplica.state` knows more."""
+    """Return the state, such as open or being restored, that a topic's own settings select.
+
+    A single partition can be in another state, for example once its restore has finished: see
+    `PartitionReplica.state`.
+    """
     return next((state for state in STATES if state.is_selected_by(own)), OPEN)

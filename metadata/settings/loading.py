@@ -74,14 +74,15 @@ class BrokerSettings:
     TypeError: both are bugs of the caller."""
 
     static: Mapping[str, str]
-    """These are the values that the operator gave, as text by name. They are
-    `BrokerLayers.static`."""
+    """These are the settings that the operator gave in the file, the environment or flags, as text
+    by name. Dynamic settings take precedence over them."""
     origins: Mapping[str, SettingOrigin]
     """This says for each setting in `static` where it was written."""
     values: Mapping[str, ConfigValue]
     """The value at start-up of every setting that the broker reads."""
     warnings: tuple[str, ...] = ()
-    """These warnings name what the file or the environment requests, and the broker does not do."""
+    """These warnings are about settings in the file or the environment that the broker ignores, or
+    does not apply as they were given."""
     count_in_file: int = 0
     """The number of settings that are written in the file."""
 
@@ -231,8 +232,9 @@ def load_settings(
 
 
 def _fit_largest_request(values: dict[str, Any], given: Mapping[str, _Given]) -> list[str]:
-    """Raise the memory for requests to twice the largest request, since such requests get only half
-    of it (see `request_budget`). Return a warning if that exceeds what the operator has set."""
+    """Raise `queued.max.request.bytes` to at least twice `socket.request.max.bytes`, because the
+    largest requests may only use half of that memory (see `request_budget`). Return a warning if
+    this overrides a limit that the operator has set."""
     queued, request = "queued.max.request.bytes", "socket.request.max.bytes"
     if values[queued] >= 2 * values[request]:
         return []
@@ -394,8 +396,12 @@ def _parse(given: Mapping[str, _Given], problems: list[str]) -> dict[str, Config
 def _parse_other(
     name: str, item: _Given, values: dict[str, ConfigValue], problems: list[str]
 ) -> None:
-    """Validate a setting that is not in BROKER_CONFIGS. A per-listener value is kept in `values`,
-    and one without effect is dropped."""
+    """Validate a setting that is either for a single listener (`listener.name.*`), or one of
+    Kafka's that quorate does not read.
+
+    The first kind is stored in `values`, and the second is dropped. An invalid value adds a message
+    to `problems`.
+    """
     try:
         value = broker_definition(name).parse(item.text, name)
     except InvalidConfig as error:

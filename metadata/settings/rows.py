@@ -42,15 +42,16 @@ class UnreadSetting(NamedTuple):
     broker: str | None = None
     """The broker's name for a setting that both topics and brokers have."""
     scope: Scope = Scope.BROKER
-    """This scope applies unless `broker` is given, which makes it a setting of topics and
-    brokers."""
+    """This says whether the setting belongs to brokers, topics or groups. It is ignored if the
+    field `broker` has a name, because then both topics and brokers have the setting."""
     dynamic: bool = False
     side_effects: bool = False
 
 
 @dataclass(frozen=True, slots=True)
 class OnlyDefault:
-    """Accepts only Kafka's default, ignoring case and spaces. Other values are refused, with
+    """Parses a setting of a Kafka feature that quorate lacks. It accepts only the values in
+    `accepted`, such as Kafka's default, ignoring case and spaces. Other values are refused, with
     `missing` as the reason."""
 
     accepted: tuple[str, ...]
@@ -82,7 +83,9 @@ def unavailable(row: UnreadSetting, missing: str) -> ConfigDef:
 
 
 def harmless(row: UnreadSetting, missing: str) -> ConfigDef:
-    """The definition of a setting of a missing feature, which takes any value."""
+    """Return the definition of a setting for a Kafka feature that quorate lacks, where ignoring the
+    value does no harm. Any value of the setting's type is accepted, and has no effect. `missing`
+    explains what is not implemented."""
     kafkas = _rule(row) if row.type in _WIDTHS or row.type in _PLAIN else _LONG_TEXT
     rule = Lenient(unavailable(row, missing).rule, kafkas, instead=row.default or "")
     return _definition(row, rule, f"No effect: {missing}.")

@@ -1,5 +1,5 @@
-"""Settings for data already on disk: the cache of indexes, and the scrub, which looks for
-damage."""
+"""Defines the settings for the cache of segment indexes, and for the scrub, a background task that
+reads all stored replicas to detect damage."""
 
 from __future__ import annotations
 

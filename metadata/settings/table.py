@@ -26,8 +26,9 @@ from metadata.settings.topics import TOPICS
 
 CONTAINED_EXCEPTIONS = "contained.exceptions"
 HEALTH_WARNINGS = "health.warnings"
-"""These two names are not settings. Releases without DescribeHealth request them through
-DescribeConfigs, and get lines of text."""
+"""`contained.exceptions` and `health.warnings` are pseudo-settings. Tools of releases that lack the
+DescribeHealth API request them through DescribeConfigs, and get the broker's unexpected exceptions
+and health warnings as lines of text."""
 
 CONFIGS: tuple[ConfigDef, ...] = tuple(
     sorted(
@@ -35,7 +36,7 @@ CONFIGS: tuple[ConfigDef, ...] = tuple(
         key=lambda definition: definition.name,
     )
 )
-"""Every setting that the broker reads, by name."""
+"""These are the definitions of all settings that have an effect in quorate, sorted by name."""
 
 TOPIC_CONFIGS: Mapping[str, ConfigDef] = MappingProxyType(
     {d.name: d for d in CONFIGS if d.scope is not Scope.BROKER}
@@ -84,7 +85,8 @@ def every_broker_config() -> Mapping[str, ConfigDef]:
 
 @cache
 def every_group_config() -> Mapping[str, ConfigDef]:
-    """The settings of single groups, also those without effect."""
+    """Return the definitions, by name, of all settings that can be set for an individual consumer,
+    share or streams group, including those that have no effect here."""
     from metadata.settings.ignored import GROUPS
     from metadata.settings.rows import without_effect
 

@@ -1,14 +1,16 @@
-"""The settings of several brokers on one machine (`broker.workers`).
+"""Derives the settings of several brokers, called workers, that run on one machine from one
+configuration (`broker.workers`).
 
-Worker 0 is the broker that the settings describe, with its id, ports and directory: a machine can
-get more workers later. Worker N has the same settings, except for
+Worker 0 uses the configured node id, ports and directory unchanged, so a machine can get more
+workers later. Worker N has the same settings, except for
 
-- `node.id`, which is N x 1000 higher, so that ids of machines with other numbers do not collide;
-- the ports of listeners, which are N higher, also the advertised ones;
-- `log.dirs`, which is the directory `worker-N` in that of worker 0;
-- the listeners of the store, which only worker 0 has: the others are no initial voters.
+- `node.id`, which is N x 1000 higher, so that it does not collide with other machines' ids;
+- the ports of the listeners, including the advertised ones, which are N higher;
+- `log.dirs`, which is the subdirectory `worker-N` of worker 0's directory;
+- the key-value store's listeners, which it lacks, because only worker 0 can be an initial voter.
 
-`admin.listener` is the machine's. That of worker N is on loopback, at a port that is N + 1 higher.
+The configured `admin.listener` serves the whole machine. Each worker N has its own on loopback, at
+a port that is N + 1 higher.
 """
 
 from __future__ import annotations
@@ -26,17 +28,21 @@ _LOOPBACK = "127.0.0.1"
 
 
 def node_id(first: int, number: int) -> int:
-    """The id of worker `number` on the machine whose worker 0 has the id `first`."""
+    """Return the node id of broker `number` among the brokers that share a machine
+    (`broker.workers`). They are numbered from 0, and `first` is the node id of number 0."""
     return first + number * ID_DISTANCE
 
 
 def directory(first: str, number: int) -> str:
-    """The data directory of worker `number`."""
+    """Return the data directory of broker `number` among the brokers that share a machine
+    (`broker.workers`). Number 0 uses `first`, and each other one a subdirectory of it."""
     return f"{first.rstrip('/')}/worker-{number}" if number else first
 
 
 def worker_settings(values: Mapping[str, Any], number: int) -> dict[str, str]:
-    """The settings of worker `number` that differ from `values`, as text."""
+    """Return the settings, as text, that override the machine's configuration `values` for broker
+    `number` of the several that run on it (`broker.workers`): its own node id, directory and
+    listeners."""
     endpoints = _endpoints(values, number)
     clients = {
         name: ",".join([f"{each.name}://{each.address}" for each in endpoints[name]])
@@ -56,7 +62,8 @@ def worker_settings(values: Mapping[str, Any], number: int) -> dict[str, str]:
 
 
 def worker_problems(values: Mapping[str, Any]) -> Iterator[str]:
-    """Yield a message for each reason why the configured workers cannot run on one machine."""
+    """Yield a message for each reason why `broker.workers` brokers cannot run on one machine with
+    these settings, such as colliding ports or node ids."""
     workers = values["broker.workers"]
     if workers == 1:
         return
@@ -112,7 +119,8 @@ def _collide(one: Endpoint, other: Endpoint) -> bool:
 
 
 def _endpoints(values: Mapping[str, Any], number: int) -> dict[str, tuple[Endpoint, ...]]:
-    """The addresses of worker `number`, by setting; those that are not set are left out."""
+    """Return the listeners' addresses for broker `number` of the several on one machine
+    (`broker.workers`), by setting name. Listeners that are not configured are left out."""
     found = {
         name: tuple([_moved(each, number) for each in values[name]])
         for name in ("listeners", "advertised.listeners")

@@ -1,13 +1,15 @@
-"""This package replaces PySyncObj with quorate's store: programs only change the import line.
+"""This package is a drop-in replacement for the library PySyncObj, which replicates Python objects
+with Raft. Programs only change their import line.
 
-`SyncObj` and `replicated` are here under the names that they have in `pysyncobj`, and its data
-types in `batteries`. A call of a replicated method is a write of the store (`metadata.store`): it
-is durable on a majority before it returns, and applied exactly once. Nothing is pickled.
+It runs on quorate's embedded key-value store (`metadata.store`), and each process of the program is
+a member of that store's Raft group. A call of a replicated method is a write to the store: it is
+durable on a majority before it returns, and applied exactly once. Nothing is pickled. `SyncObj` and
+`replicated` have the same names as in `pysyncobj`, and the data types are in `batteries`.
 
 - `syncobj` has the public API; start reading there.
-- `host` sends the calls to the log, and `objects` applies them on every member.
+- `host` sends the calls to the Raft log, and `objects` applies them on every member.
 - `values` defines the supported types of arguments and state, and `states` takes snapshots.
-- `loops` runs the member in a thread of its own, or in the program's.
+- `loops` runs the member's event loop in a thread of its own, or in the program's.
 - `migration` imports the state of a program that ran on PySyncObj, through a `state_file`.
 """
 

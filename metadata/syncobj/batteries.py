@@ -1,4 +1,5 @@
-"""This module offers PySyncObj's replicated data types, with fixes for two of them."""
+"""This module offers PySyncObj's ready-made replicated data types, such as `ReplDict` and
+`ReplQueue`. `ReplList` and `ReplSet` are subclasses that fix bugs in `pop`."""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""This module runs a program's store member, and sends the calls of all threads to it in order."""
+"""This module runs the Raft member behind a `SyncObj`, which is a member of quorate's embedded
+key-value store. It queues the calls of replicated methods from all threads, and writes them to the
+Raft log in order."""
 
 from __future__ import annotations
 
@@ -28,10 +30,12 @@ from raftlog.types import Role
 log = get_logger()
 
 CALL_BYTES: Final = 200
-"""Each call adds about this many bytes to a write, besides its name and arguments."""
+"""This is the estimated overhead of one method call in a Raft entry, in bytes, besides the method's
+name and arguments."""
 ARGUMENTS_BYTES_MAX: Final = 1024 * 1024
 BATCH_MAX: Final = 1000
-"""One write has at most this many calls, because they block the loop while they are applied."""
+"""At most this many calls of replicated methods share one Raft entry, because applying them blocks
+the event loop."""
 QUEUE_BYTES_MAX: Final = 64 * 1024 * 1024
 """Queued arguments may total this many bytes; `commandsQueueSize` limits the count of calls."""
 OnDone = Callable[[Any, int], None]
@@ -73,7 +77,8 @@ class PendingCall:
 
 
 class Batch:
-    """This holds the calls that share one write, and is the callback for that write's outcome."""
+    """This holds the calls of replicated methods that are written as one Raft entry. It is also the
+    callback for that write, and passes each call its own result."""
 
     __slots__ = ("_host", "calls")
 
@@ -106,7 +111,8 @@ class Batch:
 
 
 class SyncObjHost:
-    """This runs the store member behind a `SyncObj` on trio, and queues the program's calls."""
+    """This runs the Raft member behind a `SyncObj` in a trio event loop, and queues the calls of
+    replicated methods until they are written to the Raft log."""
 
     def __init__(
         self,
@@ -119,7 +125,8 @@ class SyncObjHost:
         self.objects = objects
         self.location = location
         self.store: LocalStore | None = None
-        """This is None until the store has opened."""
+        """This is the local member of the key-value store whose Raft log replicates the method
+        calls. It is None until it has been opened."""
         self.is_ready = False
         self.failure: BaseException | None = None
         """Once the member has stopped, this is the reason why it accepts no further calls."""
@@ -132,7 +139,8 @@ class SyncObjHost:
         self._bytes = 0
         """This counts the bytes of the queued calls' arguments."""
         self._under_way: Batch | None = None
-        """This is the write in flight. There is only one, so that calls are applied in order."""
+        """This is the batch of method calls that is being written to the Raft log, or None. Only
+        one is in flight at a time, so that calls are applied in order."""
         self._scheduled = False
         self._scope = trio.CancelScope()
         self._closing = False
@@ -224,7 +232,8 @@ class SyncObjHost:
         return 0 if self.store is None else self.store.member.replica.state.term
 
     def close(self) -> None:
-        """Stop the member gracefully, in the background."""
+        """Ask this process's Raft member to shut down gracefully, and return without waiting for
+        it."""
         self._closing = True
         self.soon(self._scope.cancel)
 
@@ -247,7 +256,11 @@ class SyncObjHost:
             self._end()
 
     async def _take_part(self) -> None:
-        """Run the member. Retry while its port or directory is in use, as by its predecessor."""
+        """Open this process's Raft member, and run it until it is cancelled.
+
+        If opening fails, retry up to `maxBindRetries`: an earlier process may still hold the port
+        or the data directory.
+        """
         conf, location = self.conf, self.location
         for attempt in count(1):
             try:
@@ -344,7 +357,8 @@ class SyncObjHost:
         self.store.member.boundary.contain("request syncobj", error)
 
     def answered(self) -> None:
-        """Send the next batch of queued calls, now that the previous write has its outcome."""
+        """Note that the write of the previous batch of method calls has succeeded or failed, and
+        write the next batch to the Raft log."""
         self._under_way = None
         self._send()
 
@@ -355,8 +369,9 @@ class SyncObjHost:
             self._under_way.fail(FAIL_REASON.UNKNOWN_OUTCOME)
 
     def compare(self, applied: int, digests: dict[str, int]) -> None:
-        """If this member leads, replicate its objects' checksums so that the others compare
-        them."""
+        """If this member is the Raft leader, write the checksums of its replicated objects to the
+        log, so that the followers can detect that their state has diverged. `applied` is the number
+        of calls after which the checksums were taken."""
         if self.store is not None:
             member = self.store.member
             if member.replica.state.leader == member.me:

@@ -1,4 +1,5 @@
-"""This module runs a program's member in a separate thread, or within its calls of `doTick`."""
+"""This module runs the event loop of a `SyncObj`'s Raft member: either in a background thread, or
+bit by bit in the program's own thread whenever that calls `doTick`."""
 
 from __future__ import annotations
 
@@ -14,11 +15,14 @@ import trio
 
 Main = Callable[[], Awaitable[None]]
 BUSY_S = 0.01
-"""A tick that always finds more work returns after this many seconds, or its own wait."""
+"""A call of `doTick` that keeps finding more work returns after this many seconds, or after its
+`timeToWait` if that is longer."""
 
 
 class Loop(Protocol):
-    """This is the interface of an event loop that runs a member's main coroutine in one thread."""
+    """This is the interface of the trio event loop that runs a `SyncObj`'s Raft member.
+    `ThreadLoop` runs it in the background, and `TickedLoop` within the program's calls of
+    `doTick`."""
 
     thread: threading.Thread | None
 
@@ -33,7 +37,8 @@ class Loop(Protocol):
 
 
 class ThreadLoop:
-    """This runs the member in a background thread, for programs that do not call `doTick`."""
+    """This runs the event loop of a `SyncObj`'s Raft member in a background thread. It is used with
+    `autoTick=True`, where the program does not call `doTick`."""
 
     def __init__(self, main: Main) -> None:
         self._main = main
@@ -60,15 +65,16 @@ class TickedLoop:
         self._due: SimpleQueue[Callable[[], object]] = SimpleQueue()
         self._ended = False
         self._interrupted = False
-        """This is set after trio has handled Ctrl-C by stopping the member; the tick re-raises
-        it."""
+        """True if Ctrl-C has ended the trio event loop. The current `tick` then raises
+        KeyboardInterrupt in the program."""
         self._runner: Any = None
-        """This is trio's internal state of the run, which is local to the ticking thread."""
+        """This is trio's internal runner object for the event loop. Trio keeps it in a thread-local
+        variable, so it is saved here in case another thread has to finish the loop."""
         self._hooks = sys.get_asyncgen_hooks()
         self.thread: threading.Thread | None = None
 
     def start(self) -> None:
-        """Do nothing, because the loop starts with the first tick."""
+        """Do nothing: this event loop only starts when the program first calls `doTick`."""
 
     def tick(self, wait_s: float) -> None:
         """Run the work that is due, waiting up to `wait_s` seconds if there is none."""
@@ -111,7 +117,11 @@ class TickedLoop:
         self._interrupted = isinstance(error, KeyboardInterrupt)
 
     def join(self) -> None:
-        """Tick until the loop exits, unless another live thread ticks it and so will finish it."""
+        """Run the stopping event loop until it has exited.
+
+        If another thread drives the loop with `doTick` and is still alive, return at once: that
+        thread will finish it.
+        """
         if self.thread is threading.current_thread():
             self._finish()
         elif self.thread is not None and not self.thread.is_alive():
@@ -120,7 +130,8 @@ class TickedLoop:
             self.thread.join()
 
     def _take_over(self) -> None:
-        """Finish the loop of a thread that has exited, as happens before a program's `destroy`."""
+        """Run the event loop to its end in this thread. This is needed when the thread that called
+        `doTick` has exited before the program calls `destroy`."""
         _trios_context().runner = self._runner
         self._finish()
 

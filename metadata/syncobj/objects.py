@@ -1,8 +1,9 @@
-"""This module applies calls to replicated objects, as a part of the store's state machine.
+"""This module applies committed method calls to a `SyncObj`'s replicated objects. It is part of the
+Raft state machine of the embedded key-value store.
 
-A command is the name of a method, such as `ReplDict[0].set_v1`, and its arguments. The answer is
-the method's result or exception, which every member computes itself. Other replicated methods that
-the method calls run as part of the same command.
+A call in the log is the name of a method, such as `ReplDict[0].set_v1`, and its arguments. Every
+member runs the method, and so computes its result or exception itself. If the method calls other
+replicated methods, they run directly, without entries of their own.
 """
 
 from __future__ import annotations
@@ -28,7 +29,8 @@ from raftlog.untrusted_cbor import InvalidCbor
 log = get_logger()
 
 OWN: Final = ""
-"""In a snapshot, this names the part with the table's own counters and code version."""
+"""A snapshot has one or more parts under each replicated object's name. The part with this name has
+the state of `ObjectTable` itself: its counters of calls, and the code version."""
 SET_VERSION: Final = "set_version"
 COMPARE: Final = "compare"
 REPLACE: Final = "replace"
@@ -38,11 +40,13 @@ OWN_METHODS: Final = {
     REPLACE: tuple_of(number=Int(0), part=Bytes(REQUEST_BYTES_MAX)),
 }
 RESULT_DEPTH_MAX: Final = values.DEPTH_MAX - 4
-"""A result may nest this deeply, which leaves levels for the lists that an answer adds."""
+"""The containers in a replicated method's result may nest this deeply. The limit is lower than for
+other values, because results are wrapped in further lists when they are encoded."""
 COMPARED_AFTER: Final = 10_000
 """Members compare their objects' checksums after this many calls, or more for large states."""
 BYTES_A_CALL: Final = 50
-"""Comparisons are spaced so that on average at most this many bytes are hashed per call."""
+"""Members periodically hash their replicated objects to detect divergence. For a large state, they
+do so once per `size / BYTES_A_CALL` method calls, which bounds the average cost per call."""
 
 
 def named(objects: Iterable[object]) -> dict[str, Any]:
@@ -93,8 +97,9 @@ class ObjectTable:
         self.newest = 0
         """This is the highest version of any method that this program has."""
         self.on_digests: Callable[[int, dict[str, int]], None] = lambda applied, digests: None
-        """This gets the count of calls and the objects' checksums, for the other members to
-        compare."""
+        """This callback gets the number of applied calls and each object's checksum, whenever
+        checksums have been computed. The leader sends them to the other members to detect
+        divergence."""
         self.on_version: Callable[[int, int], None] = lambda old, new: None
         self.differing: set[str] = set()
         """This names the objects whose checksum has differed from the leader's."""
@@ -119,9 +124,11 @@ class ObjectTable:
                 self.newest = max(self.newest, version)
 
     def name(self, target: object, method: str) -> str:
-        """Return a method's name in the log, for the current code version.
+        """Return the name under which a call of `method` on `target` is written to the Raft log,
+        such as `ReplDict[0].set_v1`.
 
-        Raises AttributeError if the method exists only in later versions.
+        The suffix is the method's newest version that `setCodeVersion` has enabled. Raises
+        AttributeError if none is enabled yet.
         """
         return f"{self._names[id(target)]}.{method}_v{self._version(type(target), method)}"
 
@@ -143,7 +150,9 @@ class ObjectTable:
         positional: Sequence[Any],
         named: dict[str, Any],
     ) -> Any:
-        """Call the method of `kind` (perhaps a base class) as part of the running command."""
+        """Run a replicated method directly, without writing to the Raft log, as is needed when
+        another replicated method calls it. `kind` is the class that defines the method, which may
+        be a base class of `target`."""
         function = versions_of(kind)[method][self._version(kind, method)]
         return function(target, *positional, **named)
 
@@ -155,7 +164,9 @@ class ObjectTable:
     # --- for `StoreMachine`
 
     def call(self, calls: Sequence[Sequence[Any]]) -> bytes:
-        """Apply calls; returns the encoded results for `results_of`. Raises CorruptLog."""
+        """Apply a committed batch of (method name, encoded arguments) calls, and return their
+        encoded results, which `results_of` decodes. Raises CorruptLog if this program lacks one of
+        the methods."""
         return values.encode([self._call(*each) for each in calls])
 
     def _call(self, method: str, arguments: bytes) -> list[Any]:
@@ -185,9 +196,11 @@ class ObjectTable:
             self._applying = None
 
     def _state_problem(self) -> list[Any] | None:
-        """Return a failure if some state cannot be replicated, else None.
+        """Return a TypeError, in the form of a call's result, if a replicated object has an
+        attribute that cannot be serialized. Otherwise return None.
 
-        The developer must hear of such state, because it prevents snapshots and so the log grows.
+        The developer must learn of such an attribute, because it prevents snapshots, and so the
+        Raft log grows without limit.
         """
         try:
             self.check()
@@ -196,7 +209,8 @@ class ObjectTable:
         return None
 
     def check(self) -> None:
-        """Raise TypeError if there is state that cannot be replicated."""
+        """Raise TypeError if an attribute of a replicated object cannot be stored in a snapshot,
+        for example because of its type."""
         seen = set[int]()
         for name, target in self._objects.items():
             states.check(name, target._serialize(), seen)

@@ -18,13 +18,15 @@ from crc32c import crc32c
 from metadata.syncobj import values
 
 PIECE: Final = 500
-"""One piece of a snapshot has at most this many elements of a container."""
+"""For a snapshot, a large dict, list, set or deque is split into chunks of at most this many
+elements, which are encoded separately."""
 _WITHOUT_REFERENCES: Final = 2
 """This version of marshal's format has no references, so its output depends only on values."""
 
 
 def captured(state: Mapping[str, Any]) -> Iterator[bytes]:
-    """Copy an object's attributes now, and return their encoded pieces for `restored`.
+    """Copy a replicated object's attributes now, for a snapshot, and return an iterator that
+    encodes the copy chunk by chunk. `restored` decodes the chunks.
 
     Most values that cannot be replicated raise TypeError or ValueError, now or during the
     iteration; `check` finds all of them.
@@ -38,7 +40,8 @@ def captured(state: Mapping[str, Any]) -> Iterator[bytes]:
 
 
 def _pieces(value: Any) -> Iterator[tuple[bool, Any]]:
-    """Split a container into smaller ones of its type, each with whether it is the first."""
+    """Split a large container into containers of the same type with at most PIECE elements each,
+    and yield (is the first, container) pairs. Any other value is yielded whole."""
     kind = type(value)
     if kind not in _MERGED or len(value) <= PIECE:
         yield True, value
@@ -65,7 +68,9 @@ _MERGED: Final[dict[type[Any], Callable[[Any, Any], object]]] = {
 
 
 def restored(state: dict[str, Any], piece: bytes) -> None:
-    """Add a `captured` piece to a state that is empty at first. Raises ValueError."""
+    """Decode one chunk of a snapshot from `captured`, and merge it into `state`, the dict of an
+    object's attributes. Begin with an empty dict, and pass the chunks in order. Raises ValueError
+    if the chunk is malformed."""
     attribute, first, value = values.decode_own(piece)
     if first:
         state[attribute] = value

@@ -1,7 +1,9 @@
-"""This module implements PySyncObj's `SyncObj` on the store's Raft log.
+"""This module implements the class `SyncObj` of the library PySyncObj on the Raft log of quorate's
+embedded key-value store.
 
-Subclasses, and objects that are passed to it, are replicated: calls of their `@replicated` methods
-go through the log, and every member applies them in the same order.
+An instance of a subclass of `SyncObj` is replicated, and so are the objects that it gets as
+`consumers`: calls of their `@replicated` methods go through the log, and every member applies them
+in the same order.
 """
 
 from __future__ import annotations
@@ -109,10 +111,11 @@ class _Method(NamedTuple):
 
 @cache
 def _replicated_kind(kind: Any) -> Any:
-    """Return a subclass of `kind` whose replicated methods are called through the store's log.
+    """Return a subclass of the class `kind` in which calling a `@replicated` method writes the call
+    to quorate's Raft log, instead of to PySyncObj's.
 
-    Its bases get such subclasses too, each placed before the base, so `super().method()` finds
-    them.
+    The base classes get such subclasses too, each placed before its base in the method resolution
+    order, so that `super().method()` finds them.
     """
     bases = [_replicated_kind(base) for base in kind.__bases__ if versions_of(base)]
     calls = {
@@ -147,7 +150,9 @@ def _code_of_sync() -> object:
 
 
 class _StartAfterInit(ABCMeta):
-    """This starts the member after the constructor, whose assignments would overwrite its state."""
+    """This metaclass starts a `SyncObj`'s Raft member only after the subclass's `__init__` has
+    returned. Otherwise the assignments in `__init__` could overwrite state that was restored from
+    the log."""
 
     def __call__(cls, *arguments: Any, **named: Any) -> Any:
         program = super().__call__(*arguments, **named)
@@ -222,7 +227,11 @@ class SyncObj(metaclass=_StartAfterInit):
         self._begin()
 
     def _begin(self) -> None:
-        """Start the member, once. The current attributes, and those methods set, are replicated."""
+        """Start the Raft member, unless it was started before.
+
+        The replicated state consists of the attributes that have been set since `SyncObj.__init__`,
+        plus any that replicated methods set later.
+        """
         if not self.__began:
             self.__began = True
             self.__state = self.__dict__.keys() - self.__local
@@ -380,7 +389,9 @@ class SyncObj(metaclass=_StartAfterInit):
         return self.__objects.version
 
     def setCodeVersion(self, newVersion: int, callback: OnDone | None = None) -> None:
-        """Call methods up to this version from now on; all members must have them."""
+        """Switch all members to a new code version: from now on, each `@replicated(ver=N)` method
+        runs in its newest version up to `newVersion`. Every member must already run code that has
+        this version."""
         newest, version = self.__objects.newest, self.__objects.version
         if type(newVersion) is not int:
             raise wrong_type("newVersion", "a whole number", newVersion)
@@ -492,7 +503,11 @@ def _address(node: str | Node) -> str:
 
 
 def _consumer(given: Any) -> SyncObjConsumer:
-    """Return the given consumer, or the one inside a ReplLockManager. Refuse anything else."""
+    """Validate an item of the `consumers` argument of `SyncObj`, and return the `SyncObjConsumer`
+    (PySyncObj's base class of replicated objects) that it is or, like a ReplLockManager, wraps.
+
+    Raises SyncObjException for other objects, and for one that has belonged to another `SyncObj`.
+    """
     consumer = given if isinstance(given, SyncObjConsumer) else getattr(given, "_consumer", int)()
     if not isinstance(consumer, SyncObjConsumer):
         raise SyncObjException("a consumer must inherit from SyncObjConsumer")

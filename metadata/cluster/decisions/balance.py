@@ -31,16 +31,20 @@ from metadata.cluster.decisions.placement import rack_label
 TOLERANCE = 0.1
 """A broker's bytes and traffic may differ from the mean by this fraction, since they fluctuate."""
 COPYING_COST = 0.02
-"""An exchange that copies as many bytes as the average broker holds must reduce `_excess` by this
-much. Smaller exchanges need proportionally less."""
+"""This is the price of copying data when two brokers swap replicas to even out their load. A swap
+that copies as many bytes as the average broker holds must reduce the imbalance (`_excess`) by more
+than this. Smaller swaps need proportionally less."""
 GAIN_MIN = 1e-9
-"""Every exchange must reduce `_excess` by more than this, which exceeds rounding errors."""
+"""A swap of replicas between two brokers must reduce their imbalance (`_excess`) by more than this,
+so that rounding errors cannot look like progress."""
 CHOICES = 16
 """When a broker must give up a replica, the best of this many candidates is chosen."""
 PARTNERS = 2
-"""An exchange tries this many replicas in return for a given one, and the next smaller replica."""
+"""When a replica leaves an overloaded broker, another one moves back in return. This many
+candidates at or above the ideal load are tried for that, and also the next lighter one."""
 FAILURES_MAX = 16
-"""Exchanges between two brokers stop after more replicas than this in a row found no partner."""
+"""Balancing stops swapping replicas between a pair of brokers once more than this many replicas in
+a row have found no useful counterpart to swap with."""
 
 TopicAndPartition = tuple[str, int]
 """A partition is identified by its topic's name and its number."""
@@ -48,11 +52,13 @@ Nodes = tuple[int, ...]
 _Weighed = tuple[int, TopicAndPartition]
 """This pairs a partition's bytes or traffic with the partition, for sorting."""
 _NONE: TopicAndPartition = ("", -1)
-"""This placeholder is the partner in an exchange in which no replica comes back."""
+"""This placeholder partition has no size or traffic. Swapping a replica with it is a one-way
+move."""
 
 
 class BalancedQuantity(Enum):
-    """The share of replicas that balancing gives a broker."""
+    """Says how many replicas a broker should have after balancing: as many as the others (FAIR),
+    those that it has now (PRESENT), or none (NOTHING)."""
 
     FAIR = "as much as the others"
     PRESENT = "what it has: it is fenced or drained"
@@ -153,7 +159,8 @@ class ReplicaLayout:
         self._loads = {node: [0, 0] for node in self._domains}
         """This has each broker's stored bytes, and the bytes per second written to it."""
         self._left = defaultdict[tuple[int, int], list[TopicAndPartition]](list)
-        """This caches the partitions that may still be movable, for each (source, target) pair."""
+        """This maps each (source broker, target broker) pair to the partitions that are still to be
+        examined for a move between them, so that repeated searches do not start over."""
         for partition in sorted(partitions, key=_mixed):
             for node in partitions[partition].replicas:
                 if node in self._domains:
@@ -228,8 +235,12 @@ class ReplicaLayout:
     def _takers(
         self, partition: TopicAndPartition, source: int
     ) -> list[tuple[tuple[int, int], int, int]]:
-        """Rank the brokers that could take the replica on `source`, best first. Each item is
-        (result of `others`, number of replicas on the broker, node id)."""
+        """Rank the brokers that could take the partition's replica from broker `source`, best
+        first.
+
+        Each item is ((the partition's other replicas on the broker's machine, and in its rack), all
+        replicas on the broker, node id).
+        """
         return sorted(
             (self.others(partition, source, node), len(self._held[node]), node)
             for node in self._fair
@@ -243,7 +254,8 @@ class ReplicaLayout:
     # --- 1. brokers that are to be emptied, and racks
 
     def empty(self) -> None:
-        """Move replicas off the brokers whose share is NOTHING."""
+        """Move all movable replicas off the brokers that are to be emptied
+        (`BalancedQuantity.NOTHING`), as far as other brokers can take them."""
         for source in self._leaving:
             for partition in sorted(self._held[source].keys() - self._fixed):
                 if takers := self._takers(partition, source):
@@ -280,8 +292,12 @@ class ReplicaLayout:
         return _even_out(self._fair, lambda node: len(self._held[node]), may_give, self._give)
 
     def _movable(self, source: int, target: int, limit: int) -> list[TopicAndPartition]:
-        """Return up to `limit` partitions that may move from `source` to `target`. Rejected
-        partitions are not examined again until the other candidates are used up."""
+        """Return up to `limit` partitions whose replica may move from broker `source` to broker
+        `target`.
+
+        To save time, a partition that could not move is not examined again until all other
+        candidates for this pair of brokers are used up.
+        """
         left, found = self._left[source, target], list[TopicAndPartition]()
         for _ in range(2):
             while left and len(found) < limit:
@@ -303,10 +319,11 @@ class ReplicaLayout:
     def _fitness(
         self, source: int, target: int
     ) -> Callable[[TopicAndPartition], tuple[float, float]]:
-        """Return a sort key for the partitions that could move to `target`; lower is better.
+        """Return a sort key that chooses which partition's replica moves from broker `source` to
+        broker `target`; lower is better.
 
-        It prefers topics of which the target has few replicas, and then partitions whose size and
-        traffic bring the target closest to the mean.
+        The key prefers topics of which the target has few replicas compared to the source, and then
+        partitions whose size and traffic bring the target closest to the brokers' mean.
         """
         number = sum(len(self._held[node]) for node in self._fair) / len(self._fair)
         missing = max(1.0, number - len(self._held[target]))
@@ -327,7 +344,8 @@ class ReplicaLayout:
         return fitness
 
     def _means(self) -> list[float]:
-        """Return the mean bytes and the mean traffic of the brokers that get a fair share."""
+        """Return [mean stored bytes, mean bytes written per second] of the brokers that take part
+        in balancing. Brokers that are fenced, drained or being emptied do not count."""
         number = max(1, len(self._fair))
         return [sum(self._loads[n][at] for n in self._fair) / number for at in (0, 1)]
 
@@ -347,7 +365,9 @@ class ReplicaLayout:
         return has_changed
 
     def _exchange(self, full: int, light: int, at: int, means: list[float]) -> bool:
-        """Move load from one broker to another, by exchanging replicas of different loads."""
+        """Swap heavy replicas of broker `full` for lighter ones of broker `light` to even out their
+        load, and return whether any moved. `at` selects the load: 0 for stored bytes, 1 for
+        traffic."""
         if not self._is_worthwhile(full, light, at, means[at]):
             return False
         given, taken = self._only_on(full, light, at), self._only_on(light, full, at)
@@ -377,7 +397,9 @@ class ReplicaLayout:
         return most > least and (most > 1 + TOLERANCE or least < 1 - TOLERANCE)
 
     def _only_on(self, node: int, other: int, at: int) -> list[_Weighed]:
-        """Return the movable partitions that `node` has and `other` lacks, lightest first."""
+        """Return (load, partition) for each movable partition that has a replica on broker `node`
+        and none on broker `other`, lightest first. `at` selects the load: 0 for stored bytes, 1 for
+        traffic."""
         found = self._held[node].keys() - self._held[other].keys() - self._fixed
         return sorted([(self._weights[partition][at], partition) for partition in found])
 
@@ -389,7 +411,12 @@ class ReplicaLayout:
         light: int,
         means: list[float],
     ) -> bool:
-        """Exchange two replicas if the racks allow it and it is worth the copying."""
+        """Move the replica of `given` from broker `full` to broker `light`, and that of `taken` the
+        other way. Return whether that was done.
+
+        Nothing moves if it would worsen the spread over machines and racks, overfill a disk, or
+        improve the balance too little for the bytes copied.
+        """
         if not self.may_move(given, full, light):
             return False
         if taken != _NONE and not self.may_move(taken, light, full):
@@ -418,7 +445,8 @@ class ReplicaLayout:
         differ by at most one."""
         leads = dict.fromkeys(self._domains, 0)
         followers: dict[tuple[int, int], dict[TopicAndPartition, None]] = defaultdict(dict)
-        """The partitions by preferred leader and follower."""
+        """This maps each pair (preferred leader, follower) of brokers to the partitions whose
+        preferred leadership could pass from the first to the second."""
 
         def count(partition: TopicAndPartition, times: int) -> None:
             leader, *others = self._replicas[partition]
@@ -450,15 +478,20 @@ def _mixed(partition: TopicAndPartition) -> tuple[int, TopicAndPartition]:
 
 
 def _excess(load: int, mean: float) -> float:
-    """Return the squared distance of a load from the tolerated range, relative to the mean."""
+    """Measure how unbalanced a broker's load is: return 0 within TOLERANCE of the brokers' mean,
+    and otherwise the square of the fraction of the mean by which it lies outside that range."""
     return max(0.0, abs(load / mean - 1) - TOLERANCE) ** 2 if mean else 0.0
 
 
 def _best_first(
     given: list[_Weighed], wanted: float, taken: list[_Weighed]
 ) -> Iterator[tuple[int, TopicAndPartition]]:
-    """Yield the replicas of `given`, beginning with those that shift at most `wanted` in exchange
-    for the lightest of `taken`. Such exchanges copy the least."""
+    """Order an overloaded broker's replicas, `given`, as candidates for a swap with another
+    broker's replicas, `taken`. Both lists are sorted by load.
+
+    First come those that would shift at most the `wanted` load if swapped for the lightest of
+    `taken`, heaviest first, because such swaps copy the least. The heavier ones follow.
+    """
     smallest = taken[0][0] if taken else 0
     middle = bisect_right(given, wanted + smallest, key=itemgetter(0))
     yield from reversed(given[:middle])
@@ -471,9 +504,12 @@ def _even_out(
     may_give: Callable[[int, int], bool],
     give: Callable[[int, int], bool],
 ) -> bool:
-    """Even out `count` by calling `give`, and return whether anything changed.
+    """Equalize a number across brokers, such as their replicas or preferred leaderships, and return
+    whether anything changed.
 
-    A broker gives to one that has at least two fewer, directly or along a chain of brokers.
+    `count(node)` returns a broker's number, `give(a, b)` passes one unit from broker a to b, and
+    `may_give(a, b)` says whether that is possible. A broker gives to one that has at least two
+    fewer, directly or along a chain of brokers.
     """
     has_changed, goes_on = False, True
     while goes_on:

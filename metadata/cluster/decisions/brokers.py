@@ -33,7 +33,8 @@ from raftlog.addresses import InvalidAddress, join, split
 from raftlog.types import ReplicaId
 
 BROKERS_MAX = 255
-"""Every broker is a member of the metadata's Raft group, whose configuration holds no more."""
+"""A cluster has at most this many brokers, because every broker is a member of the metadata's Raft
+group, and a Raft configuration cannot have more members."""
 _WILDCARDS = ("", "0.0.0.0", "::")
 
 

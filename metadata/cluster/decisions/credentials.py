@@ -31,9 +31,9 @@ def alter_credentials(
 ) -> Decision[str]:
     """Set a user's SCRAM credentials atomically, by mechanism. None deletes a credential.
 
-    `secret` is 32 random bytes. With the cluster's first user, they become the keys of the
-    placeholder credential `NOBODY`. Raises RESOURCE_NOT_FOUND, UNSUPPORTED_SASL_MECHANISM or
-    UNACCEPTABLE_CREDENTIAL.
+    `secret` is 32 random bytes. When the cluster gets its first credential, they are stored in a
+    placeholder credential (`NOBODY`), from which brokers derive fake salts for unknown users.
+    Raises RESOURCE_NOT_FOUND, UNSUPPORTED_SASL_MECHANISM or UNACCEPTABLE_CREDENTIAL.
     """
     require_level(image, SECURITY, "SCRAM credentials")
     added = 0
@@ -71,8 +71,12 @@ def _check(user: str, credential: ScramCredential) -> None:
 def _nobody(
     image: MetadataImage, changes: Mapping[int, ScramCredential | None], secret: bytes
 ) -> tuple[ScramCredentialSet, ...]:
-    """Return the record for the placeholder `NOBODY` if the cluster has none yet. It has the salt
-    and iterations of the user's credential, so that it looks real."""
+    """Return the record that creates the placeholder SCRAM credential `NOBODY`, or nothing if it
+    exists or no credential is being set.
+
+    Brokers use the placeholder when an unknown user authenticates. It copies the salt and
+    iterations of the real credential in `changes`, so that it looks real.
+    """
     given = [credential for credential in changes.values() if credential is not None]
     if not given or NOBODY in image.credentials:
         return ()

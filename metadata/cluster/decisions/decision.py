@@ -1,4 +1,5 @@
-"""Decisions, and the pipeline of those that are not committed yet."""
+"""Defines `Decision`, the records and the response with which the controller handles a request, and
+`Pipeline`, which tracks the metadata as it will be once all proposed records are committed."""
 
 from __future__ import annotations
 
@@ -13,10 +14,11 @@ T = TypeVar("T")
 
 
 class Decision(NamedTuple, Generic[T]):
-    """Records to write as one entry, and the answer to give once it is committed.
+    """The controller's handling of one request: the records to write as one entry of the metadata
+    log, and the result to return once that entry is committed.
 
-    Without records the answer depends on the image that it was based on:
-    `metadata.quorum.proposals` determines when it is final.
+    Even without records, the result may rest on uncommitted metadata. `metadata.quorum.proposals`
+    determines when it is safe to return.
     """
 
     records: tuple[Record, ...]
@@ -24,21 +26,21 @@ class Decision(NamedTuple, Generic[T]):
 
 
 class Pipeline:
-    """Tracks the image as it will be once all entries that the controller has proposed are
-    committed.
+    """Tracks the metadata as it will be once all entries that the controller has proposed are
+    committed, so that the next request can be handled without waiting for them.
 
-    Call `start` in each new leadership, after the leader's no-op is committed *and applied to the
-    image given*. Then call `proposed` for each decision, in the order of the log.
+    Call `start` whenever this broker becomes the leader, with metadata that *already includes* the
+    leader's committed no-op entry. Then call `proposed` for each decision, in the order of the log.
 
-    One leader's entries commit in order or not at all, so a decision is never applied to another
-    image than the one it was based on. If the starting image lacked committed entries, new records
-    could contradict them, and every replica would stop with ImageError.
+    One leader's entries commit in order or not at all, so records are only ever applied to the
+    metadata for which they were made. If the starting metadata lacked committed entries, new
+    records could contradict them, and every replica would stop with ImageError.
     """
 
     __slots__ = ("_image",)
 
     def __init__(self, image: MetadataImage) -> None:
-        """Start from a leader's committed image."""
+        """Start from the controller's committed metadata, with no entries proposed yet."""
         self._image = image
 
     @property
@@ -48,7 +50,8 @@ class Pipeline:
         return self._image
 
     def start(self, image: MetadataImage) -> None:
-        """Drop proposed decisions, and restart from the committed `image`."""
+        """Forget the effects of all proposed entries, and continue from the committed metadata
+        `image`. Call this when the broker becomes the controller."""
         self._image = image
 
     def proposed(self, decision: Decision[T], propose: Callable[[bytes], object] = len) -> T:

@@ -24,8 +24,11 @@ def target_of(image: MetadataImage, configs: Mapping[str, str]) -> Topic | None:
 
 
 def bound_id(image: MetadataImage, target: str) -> str:
-    """Return the value of `delay.target.id` for the named target. Raises INVALID_CONFIG if that
-    topic does not exist, or cannot be a target."""
+    """Return the topic id, in hex, of the topic named `target`, to which a delay topic is to
+    deliver its due records. The id is stored as the delay topic's `delay.target.id`.
+
+    Raises INVALID_CONFIG if that topic does not exist, or does not accept deliveries.
+    """
     found = image.topic(target)
     if found is None:
         raise _invalid(f"there is no topic {target}: create it first")
@@ -52,7 +55,12 @@ def is_copy(
 def check_delay_topic(
     image: MetadataImage, name: str, after: Mapping[str, str], broker: BrokerLayers
 ) -> None:
-    """Check the delays and the target in a topic's own settings. Raises INVALID_CONFIG."""
+    """Validate the settings, `after`, of a delay topic (one that delivers its records to a target
+    topic when they are due). Other topics pass.
+
+    Raises INVALID_CONFIG if the default delay exceeds the maximum, or if delay topics would deliver
+    to each other in a cycle.
+    """
     if kind_of(name, after) is not DELAY_TOPIC:
         return
     config = topic_config(after, broker)

@@ -1,4 +1,5 @@
-"""Checks a topic's settings against the table of kinds and states (`metadata.settings.kinds`)."""
+"""Checks that a topic's settings suit its kind (ordinary, delay or internal) and its state (such as
+being restored). `metadata.settings.kinds` has the rules."""
 
 from __future__ import annotations
 
@@ -26,8 +27,12 @@ def survives_replacement(setting: str) -> bool:
 def check_kind(
     name: str, before: Mapping[str, str] | None, after: Mapping[str, str], broker: BrokerLayers
 ) -> None:
-    """Raise INVALID_CONFIG if a topic's new settings break the rules of its kind or state. `before`
-    is None for a new topic."""
+    """Raise INVALID_CONFIG if a topic's new settings, `after`, are not allowed for its kind
+    (ordinary, delay or internal) or its state (such as being restored). For example, a delay topic
+    cannot be compacted.
+
+    `before` has the old settings, or is None for a new topic.
+    """
     kind, former = kind_of(name, after), kind_of(name, before or {})
     for other in KINDS:
         if other is not kind and other.is_selected_by(after):
@@ -83,10 +88,13 @@ def _check_storage(
 def _check_state(
     name: str, kind: TopicKind, before: Mapping[str, str] | None, after: Mapping[str, str]
 ) -> None:
-    """Check that a state of a topic, such as being imported, is only entered when it is created.
+    """Raise INVALID_CONFIG if the settings put a topic into a state, such as being filled by a
+    restore or a mirror, although the topic already exists or its kind does not allow that, or into
+    two states at once.
 
-    So a topic that is being filled has no records of producers and no open transaction, and every
-    broker that knows the topic also knows that it refuses producers.
+    Because such a state can only begin with the topic's creation, a topic that is being filled has
+    no records of producers and no open transaction, and every broker that knows the topic also
+    knows that it refuses producers.
     """
     states = [state for state in STATES if state.is_selected_by(after)]
     for state in states:

@@ -16,20 +16,22 @@ from raftlog.types import MAX_TERM
 RECREATED_MAX = 5_000
 """At most this many partitions are recreated at once, so that their records fit in one entry."""
 SKIPPED_TERMS = 4 * TERM_JUMP
-"""A recreated partition skips this many Raft terms, because clients ignore a leader epoch below one
-that they have seen.
+"""A partition that is recreated after its only replica was lost starts this many Raft terms later,
+because clients ignore a leader epoch below one that they have seen.
 
-The lost replica's term is unknown, and forced recoveries may have raised it. The jump also tells
-consumer groups that their offsets belong to an earlier history of the log
+The jump is large because the lost replica's term is unknown, and forced recoveries may have raised
+it. It also shows consumer groups that their committed offsets refer to the lost log
 (`partitions.storage.histories`).
 """
 
 
 def recreate_lost(image: MetadataImage, node: int) -> Decision[None]:
-    """Recreate, empty, the partitions whose only replica was in a former directory of this broker.
+    """Recreate, empty, the partitions whose only replica was in a data directory that broker `node`
+    has lost.
 
-    Partitions that are moving or were ever tiered are skipped, because their records may exist
-    elsewhere. A cancelled move does not count: without a leader it would never complete.
+    Partitions that are being reassigned or were ever tiered are skipped, because their records may
+    exist elsewhere. A partition whose reassignment was cancelled is recreated, since the
+    cancellation could never complete without a leader.
     """
     require_level(image, PENDING_OPERATIONS, "requests to recreate lost partitions")
     broker = image.brokers.get(node)

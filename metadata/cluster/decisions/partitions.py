@@ -81,13 +81,13 @@ def create_partitions(
 def reassign(
     image: MetadataImage, topic: str | bytes, partition: int, nodes: tuple[int, ...] | None
 ) -> Decision[int]:
-    """Give a partition a new target assignment on `nodes`, preferred leader first; None cancels a
-    reassignment.
+    """Reassign a partition to the brokers `nodes`, preferred leader first. None cancels the
+    reassignment in progress. The result is the assignment's epoch.
 
-    The group's leader then moves the group there; a node that is to leave stays a member
-    until the new ones have caught up. The result is the assignment's epoch. Nodes whose
-    directory was replaced since get their present one, so reassigning to the same nodes
-    repairs a broker that lost its disk. Without records when nothing would change.
+    This only records the goal. The partition's leader then changes the Raft membership, and keeps
+    the old replicas until the new ones have caught up. Each broker is assigned with its current
+    data directory, so reassigning to the same brokers repairs one that has lost its disk. No record
+    is written if nothing would change.
     """
     require_level(image, REASSIGNMENTS, "reassignments of partitions")
     found = require_topic(image, topic)

@@ -1,8 +1,10 @@
-"""Decides on operators' requests to start or cancel pending operations, and on reassignments that
-override them.
+"""Decides on operators' requests to start or cancel pending operations, which are long-running
+tasks of the controller such as decommissioning or replacing a broker. It also decides on operators'
+reassignments, which override such operations.
 
-The entry that records a broker's decommission or replacement also sets the broker to drain. The
-operation only stays in effect while the broker drains.
+The entry that records a broker's decommission or replacement also sets `broker.drain.enable` for
+it, so that it gives up its leaderships and new partitions avoid it. The operation only stays in
+effect while that setting does.
 """
 
 from __future__ import annotations
@@ -21,8 +23,8 @@ from metadata.cluster.records import ConfigResourceType, ConfigSet, OperationKin
 
 LEAVING = (OperationKind.DECOMMISSION, OperationKind.REPLACE)
 CANCELLED_MAX = 1_000
-"""Cancelling an operation cancels at most this many moves. The reconciler runs far fewer at
-once."""
+"""Cancelling a broker's decommission or replacement also cancels the reassignments that move
+replicas off it, but at most this many. The controller itself runs far fewer at once."""
 
 
 def is_void(image: MetadataImage, kind: OperationKind, subject: int) -> bool:
@@ -95,7 +97,11 @@ def cancel_for_broker(image: MetadataImage, node: int) -> Decision[None]:
 
 
 def cancel_for_partition(image: MetadataImage, topic: str, number: int) -> Decision[None]:
-    """Cancel a partition's pending operation. It keeps the assignment that it has now."""
+    """Cancel the controller's long-running operation that brings a partition to its wanted brokers,
+    for example after a damaged replica was deleted. The partition keeps its current assignment.
+
+    Raises RESOURCE_NOT_FOUND if it has no such operation.
+    """
     partition = require_partition(image, require_topic(image, topic), number)
     records = tuple(_ended(image, [OperationKind.REPLICAS], partition.group))
     if not records:
@@ -129,11 +135,12 @@ def reassign_all(
 
 
 def _replaced(image: MetadataImage, partition: Partition, nodes: Nodes | None) -> Iterator[Record]:
-    """Yield the records that end the pending operations which would undo an operator's
-    reassignment.
+    """Yield the records that cancel the long-running operations that would undo an operator's
+    reassignment of the partition to `nodes`.
 
-    A leaving broker that gets a replica stays after all. It stops draining, or it would never lead
-    again.
+    If the reassignment gives a replica to a broker that is being decommissioned or replaced, that
+    broker stays in the cluster after all. Its `broker.drain.enable` is removed too, or it would
+    never lead again.
     """
     own = [*_ended(image, [OperationKind.REPLICAS], partition.group)]
     yield from own

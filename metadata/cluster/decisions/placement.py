@@ -47,7 +47,8 @@ Replicas = tuple[ReplicaId, ...]
 
 
 class _RingMember(NamedTuple):
-    """A broker in the ring."""
+    """A broker with its machine and rack, as an element of the circular order in which replicas are
+    assigned round-robin."""
 
     replica: ReplicaId
     machine: str
@@ -86,8 +87,12 @@ def extend(
     count: int,
     start: int,
 ) -> list[Replicas]:
-    """Add `count` replicas on brokers that are `down` to each partition of a `layout` on `live`
-    brokers. They are spread evenly, and over other machines and racks if possible."""
+    """Complete new partitions for which there are too few live brokers: add `count` replicas on
+    brokers that are `down` to each replica list in `layout`.
+
+    The added replicas are spread evenly over those brokers, and go to other machines and racks than
+    the existing ones if possible.
+    """
     members = {member.replica: member for member in _ring([*live, *down])[0]}
     ring = _ring(down)[0]
     load = {each.replica: 0 for each in ring}
@@ -139,7 +144,12 @@ def _chosen(ring: _Ring, number: int, count: int, load: dict[ReplicaId, int]) ->
 def _completed(
     chosen: _Ring, ring: _Ring, number: int, count: int, load: dict[ReplicaId, int]
 ) -> Replicas:
-    """Add brokers of `ring` until `count` are chosen."""
+    """Add brokers from `ring` to a partition's `chosen` brokers until it has `count` replicas, and
+    return them.
+
+    Each time, take the broker whose machine, and then whose rack, has the fewest of the partition's
+    replicas. Ties go to the lowest `load`, the number of replicas placed so far, which is updated.
+    """
     around = [ring[(number + step) % len(ring)] for step in range(len(ring))]
     used = Counter(label for member in chosen for label in member[1:])
     while len(chosen) < count:

@@ -11,7 +11,8 @@ from metadata.cluster.image import MetadataImage
 from metadata.cluster.records import ProducerIdsAllotted
 
 BLOCK_SIZE = 1000
-"""Kafka's block size (KIP-730)."""
+"""The controller allots producer ids to a broker in blocks of this many, as Kafka does
+(KIP-730)."""
 _PRODUCER_ID_MAX = 2**63 - 1
 
 

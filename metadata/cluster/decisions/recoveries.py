@@ -1,4 +1,5 @@
-"""Keeps the ids of groups unique after a forced recovery or a restore of the metadata."""
+"""Prevents the reuse of Raft group ids after the metadata log has lost its latest entries, by a
+forced recovery without a majority or by a restore from older disks."""
 
 from __future__ import annotations
 
@@ -11,11 +12,12 @@ GROUPS_PER_RECOVERY = 1_000_000_000
 
 
 def skip_forgotten_groups(image: MetadataImage, term: int) -> Decision[None]:
-    """Advance the next Raft group id past all ids that rolled-back metadata may have given out.
+    """Raise the next Raft group id above all ids that lost entries of the metadata log may have
+    given out. Entries can be lost in a forced recovery or a restore.
 
-    A broker may still have a replica under such an id, and would run it in the group of a new
-    partition. Each recovery raises the controller's `term` by TERM_JUMP, so the term shows how many
-    recoveries there were.
+    A broker may still have a replica under such an id, and would mistake it for a replica of the
+    new partition. Each recovery raises the controller's Raft `term` by TERM_JUMP, so the term shows
+    how many there were, and each gets a fresh range of ids.
     """
     lowest = term // TERM_JUMP * GROUPS_PER_RECOVERY
     if image.next_group_id >= lowest:

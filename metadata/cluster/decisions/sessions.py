@@ -35,7 +35,8 @@ class BrokerSessions:
         self._heard[node] = now_us
 
     def postpone(self, node: int, now_us: int) -> None:
-        """Let an expired session expire again later. It is not active until it is renewed."""
+        """Restart the timeout of a broker's expired session without making the session live again.
+        If fencing the broker fails, the session expires once more, and fencing is retried."""
         self.touch(node, now_us)
         self._silent.add(node)
 

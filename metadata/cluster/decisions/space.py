@@ -24,7 +24,12 @@ class Space:
     complete."""
 
     def __init__(self, image: MetadataImage, full: Collection[int], sizes: Sizes | None) -> None:
-        """Without `sizes`, only the brokers that are `full` lack space."""
+        """Start from the brokers' reported free space, less what the reassignments in progress will
+        need.
+
+        `full` has the brokers whose disks are full, which get no new replicas. If `sizes` is None,
+        all other brokers are assumed to have enough space.
+        """
         self._full = full
         self._available_bytes = dict(sizes.available_bytes) if sizes else {}
         self._sizes = sizes.partitions if sizes else {}

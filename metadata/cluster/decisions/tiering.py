@@ -43,7 +43,9 @@ def store_url(image: MetadataImage, broker: BrokerLayers) -> str | None:
 
 
 def require_tiering_level(image: MetadataImage, changed: Mapping[str, str | None]) -> None:
-    """Raise UNSUPPORTED_VERSION for settings that earlier releases cannot read."""
+    """Raise UNSUPPORTED_VERSION if the changed settings use a part of tiered storage that the
+    cluster's feature level does not allow yet, because brokers of earlier releases could not read
+    them."""
     if is_tiered(changed) or any(changed.get(name) is not None for name in _OURS):
         require_level(image, TIERED_STORAGE, "the settings of tiered storage")
     for name in (UPLOAD_AGE, SCRUB_RATE, RESTORE_INTO):
@@ -58,10 +60,12 @@ def tier_topic(
     after: Mapping[str, str],
     broker: BrokerLayers,
 ) -> list[ConfigSet]:
-    """Validate a topic's tiering settings. `before` is None for a new topic. Raises INVALID_CONFIG.
+    """Validate a topic's settings of tiered storage, or raise INVALID_CONFIG. `before` has the old
+    settings, or is None for a new topic.
 
-    For the first tiered topic, return a record that makes the URL in the controller's file the
-    cluster's URL. So no later edit of a file can point a broker at another object store.
+    If the topic is tiered and the object store's URL is only in the controller's settings file,
+    return a record that makes it a dynamic setting of the whole cluster. So no later edit of a file
+    can point a broker at another object store. Otherwise return no records.
     """
     _check_restore(name, before, after)
     if not is_tiered(after):
@@ -91,8 +95,12 @@ def tier_topic(
 
 
 def _check_restore(topic: str, before: Mapping[str, str] | None, after: Mapping[str, str]) -> None:
-    """Check that the settings of a restore are complete and never change, so that every replica of
-    a partition begins at the same offset, whenever it is created."""
+    """Validate the `remote.log.restore.*` settings, with which a new topic is restored from another
+    topic's segments in the object store. Raises INVALID_CONFIG.
+
+    They must be complete, name no other topic as their destination, and never change. So every
+    replica of a partition begins at the same offset, whenever it is created.
+    """
     given = [after.get(name, "") for name in OF_A_RESTORE]
     if before is not None and given != [before.get(name, "") for name in OF_A_RESTORE]:
         raise _invalid(
@@ -132,8 +140,12 @@ def _check_retention(config: TopicConfig) -> None:
 def check_store(
     image: MetadataImage, resource: ConfigResource, changed: Mapping[str, str | None]
 ) -> None:
-    """Raise INVALID_CONFIG if the object store's URL is set for a single broker, or changed while
-    topics have objects there that are not declared as moved."""
+    """Validate a change of the object store's URL, or raise INVALID_CONFIG.
+
+    The URL cannot be set for a single broker. While topics have objects under the old URL, it
+    cannot be removed, and can only change if the same request sets `remote.log.storage.moved.from`
+    to the old URL, which declares that the objects were copied.
+    """
     if resource != ALL_BROKERS:
         if changed.get(URL) is not None or changed.get(MOVED_FROM) is not None:
             raise _invalid(f"a cluster has one {URL}: set it for all brokers, not for a single one")

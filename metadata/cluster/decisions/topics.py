@@ -283,8 +283,9 @@ def _machines(brokers: Sequence[PlacementCandidate]) -> int:
 
 
 def is_draining(image: MetadataImage, node: int) -> bool:
-    """Whether the broker's dynamic configuration says that it drains. The setting in its file is
-    not known here."""
+    """Return whether the broker is being drained of its leaderships, that is, has the dynamic
+    setting `broker.drain.enable=true`. A value in the broker's settings file does not count,
+    because the metadata does not have it."""
     own = image.config(ConfigResource(ConfigResourceType.BROKER, str(node)))
     return own.get(DRAIN) == "true"
 

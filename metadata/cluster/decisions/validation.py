@@ -1,8 +1,9 @@
 """Validates every entry of the metadata log before the controller proposes it.
 
 A committed entry that cannot be applied, saved in a snapshot or loaded from one would crash every
-broker, at every start. So the controller first encodes the entry and applies it on trial. Each
-decision has its own checks, with Kafka's errors; this is the safety net for a missing one.
+broker, at every start. So the controller first encodes the entry, and applies it to a copy of the
+metadata. Each kind of request also has its own checks, with Kafka's errors; this is the safety net
+for a missing one.
 """
 
 from __future__ import annotations
@@ -17,12 +18,14 @@ from metadata.cluster.image import MetadataImage, apply_records
 from metadata.cluster.records import Record
 
 USERS_BYTES_MAX: Final = 256 * 1024 * 1024
-"""The limit of `MetadataImage.users_bytes`. All else in a snapshot is limited by its count, and
-together they stay far below the gigabyte that a follower accepts."""
+"""The cluster's dynamic settings, ACLs, credentials and quotas may have this many bytes in total.
+Everything else in the metadata is limited by its count, so a snapshot stays far below the gigabyte
+that a follower accepts."""
 
 
 class Validated(NamedTuple):
-    """An entry that may be proposed."""
+    """An encoded entry for the metadata log that has passed a dry run, with the metadata that
+    results from it."""
 
     payload: bytes
     image: MetadataImage

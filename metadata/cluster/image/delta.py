@@ -32,12 +32,15 @@ class PartitionChange(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class ImageDelta:
-    """The changes that watchers of the image get. Everything is sorted by id, name or number."""
+    """Describes what has changed between two versions of the cluster's metadata. Each tuple is
+    sorted by id, name or number."""
 
     position: LogPosition
-    """Position of the newer image."""
+    """This is the position in the metadata log up to which the newer metadata goes."""
     cluster: bool
-    """The cluster, its store, its feature level, its voters or the stop reservation changed."""
+    """True if any of these changed: the cluster's id or feature level, the voters of the metadata
+    quorum, the initial voters of the key-value store, or the lock that lets one container's brokers
+    shut down."""
     brokers: tuple[ValueChange[BrokerImage], ...]
     topics_created: tuple[Topic, ...]
     topics_deleted: tuple[Topic, ...]
@@ -48,12 +51,14 @@ class ImageDelta:
     configs_changed: tuple[ConfigResource, ...]
     """The settings of these resources changed. Deleted topics that had settings are included."""
     security: bool = False
-    """ACLs, credentials or quotas changed. Compare the images' mappings by identity."""
+    """True if ACLs, SCRAM credentials or quotas changed. To find out which, compare their mappings
+    in the old and the new `MetadataImage` with `is`: untouched ones are shared."""
     owner_token: bool = False
-    """The cluster has a new token for the object store."""
+    """True if the cluster has renewed the random token that proves that it owns its folder in the
+    object store."""
 
     def __bool__(self) -> bool:
-        """False when there are no changes for watchers."""
+        """Return whether anything in the metadata has changed that watchers are notified of."""
         return bool(
             self.cluster
             or self.brokers
@@ -67,7 +72,8 @@ class ImageDelta:
 
 
 class Touched(NamedTuple):
-    """The keys that may differ between two images. No other key needs comparing."""
+    """The brokers, topics and resources with settings that may differ between two versions of the
+    metadata. No others need to be compared."""
 
     brokers: Iterable[int]
     topics: Iterable[bytes]
@@ -85,7 +91,8 @@ def difference(old: MetadataImage, new: MetadataImage) -> ImageDelta:
 
 
 def compare(old: MetadataImage, new: MetadataImage, touched: Touched) -> ImageDelta:
-    """Return the changes between two images, comparing only the `touched` keys."""
+    """Return the changes between two versions of the metadata. Of the brokers, topics and settings,
+    only those listed in `touched` are compared."""
     topics = [
         (old.topics.get(key), new.topics.get(key)) for key in sorted(touched.topics)
     ]  # a topic that came and went within the entry is (None, None): no change

@@ -1,4 +1,5 @@
-"""Applying an entry: a draft of the next image that copies a map on its first change."""
+"""Applies an entry's records to the cluster's immutable metadata (`MetadataImage`), which yields a
+new image. The two images share every map that the entry does not change."""
 
 from __future__ import annotations
 
@@ -32,9 +33,10 @@ def collision_name(name: str) -> str:
 def apply_records(
     image: MetadataImage, records: Iterable[r.Record], position: LogPosition
 ) -> tuple[MetadataImage, ImageDelta]:
-    """The image after one entry that ends at `position`, and what changed.
+    """Apply the records of one entry to the metadata `image`, and return the new metadata, at
+    `position`, and the changes.
 
-    Raises ImageError when a record contradicts what is there; `image` is unaffected.
+    Raises ImageError if a record contradicts the metadata. `image` itself is never modified.
     """
     draft = _Draft(image)
     for record in records:
@@ -73,7 +75,8 @@ class _DraftMap(Generic[K, V]):
 
 
 class _Draft:
-    """The next image, under construction. One method per record type."""
+    """A mutable, copy-on-write version of the metadata, to which the records of one entry are
+    applied. It has a method for each record type, and `finish` returns the new immutable image."""
 
     def __init__(self, image: MetadataImage) -> None:
         self._cluster = image.cluster

@@ -1,10 +1,14 @@
-"""A snapshot of an image: the records that rebuild it, and a hash of them.
+"""Encodes and decodes snapshots of the cluster's metadata. A snapshot has the records that rebuild
+the metadata, and a hash of them.
 
-Layout: MAGIC (4 bytes), then frames of a 4-byte big-endian length and that many bytes. The
-first frame is a CBOR header `[VERSION, [index, term, offset], frames, seal]`; each other frame
-is an entry (`metadata.cluster.codec`), so decoding never handles more than one entry's bytes at a
-time. The state hash is SHA-256 over the frames after the header; it does not cover the
-position, so that replicas can compare states. The seal covers both.
+It begins with MAGIC (4 bytes). Frames follow, each a 4-byte big-endian length and that many bytes.
+The first frame is a CBOR header: `[VERSION, [index, term, offset], number of frames, checksum]`.
+Each other frame is encoded like an entry of the log (`metadata.cluster.codec`), so decoding never
+handles more than one entry's bytes at a time.
+
+The *state hash* is SHA-256 over the frames after the header. It does not cover the position in the
+log, so that replicas can compare their states. The header's checksum (`seal` in the code) covers
+both the state hash and the position.
 """
 
 from __future__ import annotations
@@ -48,10 +52,12 @@ def encode_snapshot(image: MetadataImage) -> bytes:
 
 
 def snapshot_parts(image: MetadataImage, position: LogPosition) -> Iterator[bytes]:
-    """Yield the image's snapshot in pieces, each of which costs at most the work of one frame.
+    """Encode a snapshot of the metadata, and yield it in chunks. Each step encodes at most one
+    frame of records, so the caller can do other work in between.
 
-    `position` is the log's position, which is not below the image's. The first pieces are empty,
-    because the header can only be written once all frames are encoded.
+    `position` is stored as the snapshot's position in the log, and may be later than the image's
+    own. The first chunks are empty, because the header can only be written once all frames are
+    encoded.
     """
     frames = []
     for frame in _frames(image):
@@ -65,7 +71,8 @@ def snapshot_parts(image: MetadataImage, position: LogPosition) -> Iterator[byte
 
 
 def state_hash(image: MetadataImage) -> bytes:
-    """32 bytes that are equal for equal states, whatever the position and history."""
+    """Return a SHA-256 hash of the metadata. Equal metadata has an equal hash, whichever entries
+    led to it and whatever its position in the log."""
     return _digest(_frames(image))
 
 
@@ -87,9 +94,10 @@ def decode_snapshot(data: bytes) -> MetadataImage:
 
 
 def snapshot_records(image: MetadataImage) -> Iterator[r.Record]:
-    """The records that rebuild the image, in an order that only the state decides.
+    """Yield the records that rebuild the metadata from nothing, in a deterministic order.
 
-    Brokers by epoch and partitions by group, because those counters may only rise.
+    Brokers are sorted by epoch and partitions by Raft group id, because applying the records
+    requires that both only rise.
     """
     if image.cluster is not None:
         yield r.ClusterCreated(image.cluster.cluster_id, image.cluster.feature_level)

@@ -60,10 +60,11 @@ class BrokerImage:
 
 @dataclass(frozen=True, slots=True)
 class Partition:
-    """A partition's Raft group and its target assignment.
+    """A partition's Raft group id, and the replicas that are assigned to it.
 
-    After a reassignment, the group's leader moves the group to `replicas`. Nobody deletes a replica
-    before that is complete ("settled").
+    After a reassignment, the partition's leader changes the Raft membership until it matches
+    `replicas`. No broker deletes its replica before the leader has reported that as complete
+    ("settled").
     """
 
     group: int
@@ -71,8 +72,8 @@ class Partition:
     """Preferred leader first."""
     assignment_epoch: int
     former: tuple[ReplicaId, ...] = ()
-    """While the partition is moving, this is its last complete assignment. Otherwise it is
-    empty."""
+    """While a reassignment is in progress, these are the partition's replicas from the last
+    complete assignment. Otherwise the tuple is empty."""
     settled_term: int = 0
     """The term in which the last reassignment was completed; 0 if there was none."""
     first_term: int = 0
@@ -122,7 +123,8 @@ NOTHING: Mapping[str, str] = MappingProxyType({})
 
 @dataclass(frozen=True, slots=True)
 class MetadataImage:
-    """Everything the metadata log says up to and including `position`."""
+    """An immutable copy of the cluster's metadata (brokers, topics, settings, ACLs and so on), as
+    of the metadata log's entry at `position`."""
 
     position: LogPosition = ZERO_POSITION
     cluster: Cluster | None = None
@@ -143,7 +145,8 @@ class MetadataImage:
     next_producer_id: int = 0
     next_broker_epoch: int = 0
     configured_groups: int = 0
-    """This counts the groups that have settings in `configs`, to enforce their limit."""
+    """This counts the consumer, share and streams groups that have settings of their own in
+    `configs`, because the number of such groups is limited."""
     acls: Mapping[Acl, bool] = field(default_factory=dict)
     """The keys are the cluster's ACLs. The value is always True."""
     credentials: Mapping[tuple[str, int], ScramCredential] = field(default_factory=dict)
@@ -153,23 +156,26 @@ class MetadataImage:
     voters: tuple[int, ...] = ()
     """The brokers that are to vote in the metadata quorum; empty if that was never recorded."""
     store_founders: tuple[ReplicaId, ...] | None = None
-    """These are the initial voters of the key-value store. The tuple is empty until a store is
-    wanted, and None in a cluster that an earlier release created."""
+    """These are the initial voters of the embedded key-value store's Raft group. The tuple is empty
+    until the store is first needed. It is None in a cluster that was created by a release that did
+    not record them."""
     remote_topics: Mapping[bytes, str] = field(default_factory=dict)
-    """Names by id of the topics that were ever tiered. A deleted one stays until the controller has
-    removed its objects."""
+    """This maps the id of each topic that has ever used tiered storage to its name. A deleted topic
+    stays here until the controller has removed its objects from the object store."""
     users_bytes: int = 0
     """This counts the bytes of text and keys in `configs`, `acls`, `credentials` and `quotas`, to
     enforce their limit."""
     wishes: Mapping[OperationKey, tuple[int, ...]] = field(default_factory=dict)
-    """This maps each pending operation's (kind, subject) to its `WishSet.nodes`. The field keeps
-    its released name."""
+    """These are the controller's long-running operations, such as decommissions. Each key is (kind,
+    node id or Raft group id). The value is a partition's wanted brokers, a replaced broker's
+    successor, or empty. "Wishes" is the name that earlier releases used for them."""
     stop_reservation: StopReserved = field(default_factory=StopReserved)
     owner_token: OwnerTokenSet | None = None
 
     @property
     def feature_level(self) -> int:
-        """See `metadata.cluster.feature_levels`; 0 before the log's first record."""
+        """Return the cluster's feature level, which says which formats brokers may write (like
+        Kafka's `metadata.version`), or 0 before the cluster has been created."""
         return 0 if self.cluster is None else self.cluster.feature_level
 
     def topic(self, name: str) -> Topic | None:

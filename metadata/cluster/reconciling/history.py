@@ -1,5 +1,8 @@
-"""Keeps what the controller remembers between plans. It is only in memory, so a new controller
-starts without it."""
+"""Keeps what the controller remembers between its plans of replica moves: how long brokers have
+been fenced, whether copies make progress, and which damaged replicas were recently copied again.
+
+All this is only in memory, so a new controller starts without it.
+"""
 
 from __future__ import annotations
 
@@ -26,7 +29,8 @@ class Durations(Generic[K]):
         self._since_us = {key: self._since_us.get(key, now_us) for key in keys}
 
     def at_least(self, duration_us: int, now_us: int) -> frozenset[K]:
-        """Return the keys for which the condition has held for at least `duration_us`."""
+        """Return the keys, such as the ids of fenced brokers, that have been in every call of
+        `update` for at least `duration_us`."""
         return frozenset(k for k, since in self._since_us.items() if now_us - since >= duration_us)
 
 

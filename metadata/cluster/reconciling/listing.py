@@ -14,10 +14,11 @@ from metadata.cluster.reconciling.problems import Cause, Problem, problem_of_ear
 from metadata.cluster.records import OperationKind
 
 MOVE, SPACE = "move", "space"
-"""Rows of these two kinds are not pending operations. A move or a filling disk is only listed while
-it has a problem."""
+"""In the list of pending operations that operators see, these two kinds of rows only report
+problems: a reassignment that is stuck, and a disk that is too full and cannot be relieved."""
 STOP = "stop"
-"""A row of this kind shows that a broker holds the reservation for stopping."""
+"""In the list of pending operations that operators see, a row of this kind shows that a broker
+holds the cluster-wide lock for shutting down."""
 
 
 def command_of(kind: str) -> str:
@@ -39,13 +40,15 @@ class ListedOperation(NamedTuple):
     is_done: bool = False
 
     def named_topic(self) -> str:
-        """Return the topic that the row or its problem names, or an empty string."""
+        """Return the name of the topic that this listed operation, or its problem, is about, or an
+        empty string if there is none."""
         if self.problem is not None and self.problem.partition is not None:
             return self.problem.partition[0]
         return self.topic
 
     def sentence(self) -> str:
-        """Say what is stuck, and why."""
+        """Return a warning for operators that names the stuck partition move or broker command, and
+        the reason why it is stuck."""
         why = self.fields()["problem"]
         if self.topic:
             return f"{self.topic}-{self.partition} cannot move: {why}"
@@ -57,10 +60,11 @@ class ListedOperation(NamedTuple):
 
 
 def encode_rows(rows: Sequence[ListedOperation]) -> dict[str, Any]:
-    """Return the controller's answer to the broker that has forwarded ListWishes.
+    """Encode the list of pending operations, such as decommissions, as the controller's response to
+    the broker that has forwarded a client's ListWishes request.
 
-    A broker of 0.4.0 fails on an unknown key in a row, and ignores one beside the rows. So each
-    problem's cause and partition travel in a list of their own.
+    A broker of release 0.4.0 fails on an unknown key in a row, but ignores one beside the rows. So
+    the newer fields, each problem's cause and partition, go into a separate list.
     """
     causes = [row.problem and (row.problem.cause.value, row.problem.partition) for row in rows]
     return {"wishes": [row.fields() for row in rows], "causes": causes}
@@ -81,8 +85,12 @@ def decode_rows(values: Mapping[str, Any]) -> Iterator[ListedOperation]:
 
 
 def listed(image: MetadataImage, plan: ReconcilerPlan | None) -> Iterator[ListedOperation]:
-    """Yield the rows for brokers, and then those for partitions. `plan` is the reconciler's latest
-    plan, which supplies progress and problems."""
+    """Yield what operators see when they list pending operations: disks that are too full,
+    operations on brokers and partitions (such as decommissions), and stuck reassignments.
+
+    Progress and problems come from `plan`, the controller's latest plan of replica moves, if it has
+    one.
+    """
     problems = dict(plan.moves.problems) if plan else {}
     for node, text in sorted(plan.moves.disk_problems.items()) if plan else ():
         yield ListedOperation(SPACE, node, problem=Problem(text))

@@ -50,7 +50,8 @@ from raftlog.types import ReplicaId
 MOVES_MAX = threshold(50, tiny=(1, 3))
 """At most this many partitions are copied at the same time."""
 CHANGES_MAX = threshold(1_000, tiny=(3,))
-"""At most this many partitions change in one entry, including those that need no copying."""
+"""One plan, which becomes one entry of the metadata log, changes at most this many partitions.
+Changes that copy no data, such as a new preferred leader, count too."""
 GAP_PERCENT = 10
 """A move that is not urgent keeps its destination this many percentage points below the limit of
 disk usage. Otherwise the replica would soon have to move again."""
@@ -70,8 +71,8 @@ def nodes_of(replicas: Iterable[ReplicaId]) -> Nodes:
 
 
 def may_delete_copy(led: LedPartition, damaged: Collection[int], replicas: int) -> bool:
-    """Return whether a replica may be deleted: the undamaged voters that have caught up must be a
-    majority of `replicas`, which is a number of replicas."""
+    """Return whether it is safe to delete one of a partition's replicas: its in-sync voters that
+    are not `damaged` must be more than half of the count `replicas`."""
     return 2 * len(set(led.in_sync).difference(damaged)) > replicas
 
 
@@ -106,11 +107,13 @@ class Moves:
         """Operators have asked to decommission or replace these brokers."""
         self.is_even = not (self._settings.is_enabled and situation.may_be_uneven)
         self.has_work = False
-        """True if a later plan may differ, even if the metadata and the disks stay as they are."""
+        """True if some partition is moving or needs repair, or some disk is too full. The
+        controller must then plan again later, even if the metadata and the disks do not change."""
         self._copying: set[TopicAndPartition] = set()
         self._own_copying: set[TopicAndPartition] = set()
-        """The reconciler's own moves occupy the slots for repairs. Reassignments through Kafka's
-        API are left out, so that they delay no repair."""
+        """These are the moving partitions that count against the limit of MOVES_MAX concurrent
+        repairs. Reassignments that operators started through Kafka's API are left out, so that they
+        delay no repair."""
         # The order matters: each step counts the slots and the disk space that the earlier steps
         # have taken, so moves in progress come first, and repairs before balancing.
         self._assess_moves()
@@ -123,8 +126,9 @@ class Moves:
     # --- what is there
 
     def wanted(self, partition: Partition) -> Nodes:
-        """Return the brokers that should finally hold the partition, also while it has an interim
-        assignment."""
+        """Return the node ids of the brokers that should finally hold the partition. They can
+        differ from its current assignment, for example while a damaged replica is deleted before it
+        is copied again."""
         return self._pending_operation(partition) or nodes_of(partition.replicas)
 
     def lacks(self, node: int, partition: Partition) -> bool:
@@ -141,7 +145,8 @@ class Moves:
         return self._situation.damaged.get(partition.group, ())
 
     def _holds(self, node: int, partition: Partition) -> bool:
-        """Return whether the broker's current directory is in the last complete assignment."""
+        """Return whether the broker has a replica of the partition in its current data directory,
+        not counting one that a reassignment is still adding."""
         broker = self._image.brokers.get(node)
         return broker is not None and broker.replica in (partition.former or partition.replicas)
 
@@ -192,8 +197,9 @@ class Moves:
         return [node for node in nodes_of(partition.replicas) if node not in led.voters]
 
     def _assess_moves(self) -> None:
-        """Record the bytes that each move in progress still needs, and either its problem or the
-        slot that it occupies."""
+        """Examine the reassignments in progress. Record how many bytes each new replica still
+        lacks, and either why the reassignment is stuck, or that it counts against the limit of
+        MOVES_MAX concurrent copies."""
         situation = self._situation
         copied = {node: dict(report.arriving) for node, report in situation.reports.items()}
         for topic_partition, partition in self.partitions.items():
@@ -222,10 +228,12 @@ class Moves:
         return ""
 
     def _is_own(self, partition: Partition) -> bool:
-        """Return whether the reconciler may redirect the partition's move to another broker.
+        """Return whether the controller may change the destination of the partition's reassignment
+        in progress.
 
-        It may if the move serves a pending operation, relieves a leaving or filling broker, or
-        replaces a broker's lost directory. Otherwise an operator has chosen the destination.
+        It may if it tracks the reassignment as a pending operation, if a replica is leaving a
+        broker that is being removed or whose disk is too full, or if a broker's lost data directory
+        is being refilled. Otherwise an operator has chosen the destination, and it stays.
         """
         return self._pending_operation(partition) is not None or any(
             node in self._situation.leaving
@@ -235,10 +243,12 @@ class Moves:
         )
 
     def _is_asked(self, partition: Partition) -> bool:
-        """Return whether an operator has requested the change of this partition's replicas.
+        """Return whether an operator, and not automatic balancing or repair, has caused the change
+        of this partition's replicas.
 
-        Automatic moves record a pending operation for the partition, so a move without one is an
-        operator's. So is a move that serves a decommission, replace or re-replicate command.
+        That holds for a reassignment without a pending operation, because the controller records
+        one for each automatic move. It also holds for a move that serves a decommission, replace or
+        re-replicate command.
         """
         if partition.former and self._pending_operation(partition) is None:
             return True
@@ -310,8 +320,8 @@ class Moves:
 
     @cached_property
     def _layout(self) -> ReplicaLayout:
-        """Return the layout that ranks destinations. It ignores disk space, which `_fits`
-        checks."""
+        """Return a model of where all replicas should be, which is used to rank the brokers that
+        could take a replica. The model ignores disk space, which `_fits` checks separately."""
         loads = {partition: Load(self.wanted(each)) for partition, each in self.partitions.items()}
         members = [each._replace(available_bytes=None) for each in self._members(100)]
         removed = {n for load in loads.values() for n in load.replicas} - set(self._image.brokers)
@@ -351,11 +361,12 @@ class Moves:
                 self.lacking[node].setdefault(partition.group, size)
 
     def _move_unasked(self, partition: TopicAndPartition, nodes: Nodes) -> None:
-        """Plan a move, and mark it as automatic by a pending operation, so that it can be
-        retargeted.
+        """Plan an automatic reassignment of the partition to `nodes`.
 
-        The mark is left out while some broker runs an earlier release, which as the controller
-        would never end that operation.
+        If it copies data, it is also recorded as a pending operation. That distinguishes it from an
+        operator's reassignment, so that the controller may later change its destination. No
+        operation is recorded while some broker runs an earlier release, which as the controller
+        would never end it.
         """
         self._assign(partition, nodes)
         is_copied = set(nodes) != set(nodes_of(self.partitions[partition].replicas))
@@ -363,8 +374,9 @@ class Moves:
             self.pending_operations[partition] = nodes
 
     def _is_crowded(self, node: int) -> bool:
-        """Return whether a stalled broker already receives MOVES_MAX copies. Stalled moves occupy
-        no slots, so they need this limit of their own."""
+        """Return whether a broker whose incoming copies make no progress already has MOVES_MAX of
+        them, and so must get no more. Stalled copies do not count against the cluster's limit of
+        concurrent moves, so they need this limit of their own."""
         return node in self._situation.stalled and len(self.lacking[node]) >= MOVES_MAX
 
     # --- 1. repairs
@@ -424,20 +436,24 @@ class Moves:
         )
 
     def _repair(self, topic_partition: TopicAndPartition, partition: Partition) -> None:
-        """Plan the next step for one partition. The first case that matches applies.
+        """Plan the next step for a partition that is moving, has a damaged or lost replica, or must
+        leave a broker. The first case in the table that matches applies.
 
-        "Moving" means that `partition.former` is set. "Interim" means that the assignment differs
-        from the wanted one. The "operation" is the partition's pending operation.
+        "Moving" means that a reassignment is in progress, so `partition.former` has the old
+        replicas. The "operation" is the partition's pending operation, which records the brokers
+        that should finally hold it. "Interim" means that the current assignment differs from those
+        brokers.
 
         | Case | State | Step |
         |---|---|---|
         | A blocked | no leader, or no majority | report the problem |
         | B damaged | a replica is to be deleted | assign the healthy voters for now |
         | C shrinking | interim, moving | wait; if stuck, assign the present voters |
-        | D done | operation, not interim, at rest | end the operation |
+        | D done | operation, not interim, not moving | end the operation |
         | E placing | any other | assign the wanted brokers, or substitutes |
 
-        In case E, a new move needs a free slot. A move in progress can always be redirected.
+        In case E, a new move only starts while fewer than MOVES_MAX are running. A move in progress
+        can always be redirected.
 
         For example, a partition is on brokers 1, 2 and 3, and the replica on 3 is damaged:
 
@@ -473,10 +489,12 @@ class Moves:
     def _delete_damaged(
         self, topic_partition: TopicAndPartition, partition: Partition, damaged: set[int]
     ) -> None:
-        """Give the partition an interim assignment: its voters, without the `damaged` brokers.
+        """Make the brokers in `damaged` delete their replicas, by temporarily reassigning the
+        partition to its other voters.
 
-        The wanted brokers are recorded as its pending operation, from which a later plan restores
-        the number of replicas. If deleting is not safe yet, the partition gets a problem instead.
+        The full list of brokers is recorded as a pending operation, from which a later plan
+        restores the replication factor. If deleting is not safe yet, only record the reason as the
+        partition's problem.
         """
         led = self._situation.led.get(partition.group)
         if led is None:
@@ -500,12 +518,14 @@ class Moves:
     def _why_kept(
         self, partition: Partition, led: LedPartition, damaged: set[int], *, is_asked: bool
     ) -> str:
-        """Return why the damaged replicas must not be deleted yet, or an empty string if they may.
+        """Return why the partition's damaged replicas must not be deleted yet, or an empty string
+        if they may be.
 
-        The healthy voters that have caught up must be a majority. A forced recovery leaves fewer
-        voters than replicas, and the other replicas may have records that the recovery gave up. So
-        an automatic deletion needs a majority of all replicas, and an operator's only one of the
-        voters. With three replicas and one voter, for example, only an operator can delete.
+        The healthy, in-sync voters must be a majority. If an operator has asked for the deletion
+        (`is_asked`), a majority of the current voters is enough. An automatic deletion needs a
+        majority of all assigned replicas, because a forced recovery leaves fewer voters than
+        replicas, and the others may have records that the recovery gave up. With three replicas and
+        one voter, for example, only an operator can delete.
         """
         held = nodes_of(partition.former or partition.replicas)
         is_copy = not is_asked and any(self._holds(node, partition) for node in damaged)
@@ -524,8 +544,9 @@ class Moves:
         return ""
 
     def _replace_brokers(self, topic_partition: TopicAndPartition, partition: Partition) -> None:
-        """Assign the wanted brokers, with a substitute for each one that cannot hold the
-        partition."""
+        """Reassign the partition to the brokers that should finally hold it, but substitute another
+        broker for each one that is leaving the cluster, or cannot receive its new replica because
+        it is down or full."""
         nodes = list(self.wanted(partition))
         is_asked = self._is_asked(partition)
         # Brokers that are down get their substitutes first, in case there are too few for all.
@@ -565,10 +586,11 @@ class Moves:
         return is_copied and not self._leaves_space(node, partition)
 
     def _give_up(self, topic_partition: TopicAndPartition, node: int) -> None:
-        """Abandon the copy to broker `node`, which then deletes what it has received.
+        """Abandon copying the partition to broker `node`, which then deletes what it has received.
 
-        The replica that was to be replaced stays assigned instead. If there is none, the assignment
-        shrinks, and the pending operation remembers the number of replicas for a later attempt.
+        If the copy was to replace another broker's replica, that replica stays assigned instead.
+        Otherwise the partition keeps one replica fewer for now, and its pending operation remembers
+        the wanted brokers for a later attempt.
         """
         partition = self.partitions[topic_partition]
         nodes = list(nodes_of(partition.replicas))
@@ -588,7 +610,8 @@ class Moves:
         return node in self._image.brokers and self._fits(node, partition)
 
     def _why_unfit(self, node: int, partition: Partition) -> str:
-        """Return why another broker must take this one's place, or an empty string if none must."""
+        """Return why the partition's replica must go to another broker than `node` (it is leaving
+        the cluster, is down, or lacks space), or an empty string if it can stay."""
         situation = self._situation
         if node in situation.leaving or node not in self._image.brokers:
             return f"it has to leave broker {node}"
@@ -632,8 +655,12 @@ class Moves:
         return chosen
 
     def _damaged_source(self, partition: Partition, takers: Iterable[int]) -> int | None:
-        """Find a broker among `takers` whose own damaged replica can be re-replicated in place. A
-        move that has no other destination goes back to that broker."""
+        """Return a broker among `takers` that has a damaged replica of the partition, which may be
+        deleted and copied again automatically, or None.
+
+        This is the last resort for a reassignment that has no other destination: the replica goes
+        back to the broker that it was to leave.
+        """
         for node in takers:
             is_damaged = node in self._damaged(partition) and self._holds(node, partition)
             if is_damaged and self._is_re_replicated_unasked(node) and self._fits(node, partition):
@@ -652,7 +679,9 @@ class Moves:
         return not is_busy and self._has_majority(partition)
 
     def _make_space(self, node: int) -> None:
-        """Move replicas off the broker, largest first, until its disk will be below the limit."""
+        """Plan moves of replicas off a broker whose disk is too full, largest first, until its
+        usage will be below the limit of automatic balancing. If that is impossible, record why in
+        `disk_problems`."""
         situation, disk = self._situation, self._situation.disks[node]
         missing = len(self._image.brokers) - len(situation.live)
         if missing > self._settings.missing_brokers_max:
@@ -702,10 +731,12 @@ class Moves:
         return target is not None
 
     def _relieves(self, source: int, target: int, partition: Partition) -> bool:
-        """Return whether `target` has enough space to take the partition from the filling `source`.
+        """Return whether broker `target` has enough space to take the partition from broker
+        `source`, whose disk is above the usage limit of automatic balancing.
 
-        Normally the target must stay well below the limit of disk usage. If the source is full, it
-        is enough that the target stays far from full.
+        Normally the target must stay GAP_PERCENT below that limit. If the source's disk is
+        completely full, it is enough that the target has room for twice the partition, plus its
+        minimum of free space.
         """
         disks, available = self._situation.disks, self._available_bytes(target, 100)
         if available is None or self._is_crowded(target):

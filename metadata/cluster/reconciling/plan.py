@@ -36,8 +36,11 @@ class OperationProgress(NamedTuple):
 
 
 class ReconcilerPlan:
-    """The reconciler's next step. The constructor plans, which may take a second in a large
-    cluster."""
+    """The controller's next step towards the wanted placement: the reassignments to start, the next
+    voters of the metadata quorum, and the progress of operations such as decommissions.
+
+    The constructor computes the plan, which may take a second in a large cluster.
+    """
 
     def __init__(self, situation: ClusterSituation) -> None:
         self._situation, self._image = situation, situation.image
@@ -122,10 +125,11 @@ class ReconcilerPlan:
         return Decision(tuple(records), changed)
 
     def _endings(self, image: MetadataImage) -> Iterator[Record]:
-        """Yield the records that end obsolete and completed operations, and remove replaced
-        brokers.
+        """Yield the records that end obsolete operations and completed re-replications, and that
+        unregister brokers whose replacement is complete.
 
-        The operation of a broker that has left stays, so that a repeated command finds it done.
+        A completed decommission or replacement stays recorded, so that an operator who repeats the
+        command sees that it is done.
         """
         void: list[OperationKey] = [key for key in image.wishes if is_void(image, *key)]
         yield from [WishSet(*key, None) for key in void[:CHANGES_MAX]]

@@ -30,7 +30,8 @@ class Problem(NamedTuple):
     """If stuck partitions block a broker, this is the first one, and the text is about it."""
 
     def sentence(self) -> str:
-        """Return the text after the name of its partition: `orders-3: it has no leader`."""
+        """Return the problem's text, prefixed with its partition if it has one:
+        `orders-3: it has no leader`."""
         if self.partition is None:
             return self.text
         topic, number = self.partition

@@ -19,8 +19,8 @@ class Limit(NamedTuple):
 
     percent: int
     minimums: float
-    """This multiple of `log.dirs.free.bytes.min` must stay free. A small disk reaches this limit
-    before `percent`."""
+    """At least this many times `log.dirs.free.bytes.min` must stay free on the disk. On a small
+    disk, this is stricter than the limit in `percent`."""
 
 
 TO_BEGIN: Final = Limit(88, 1.5)
@@ -28,13 +28,17 @@ TO_GO_ON: Final = Limit(90, 1.25)
 
 
 class RepairSpace:
-    """Computes how many bytes automatic copies may still add to each broker's disk."""
+    """Computes how many more bytes each broker's disk may receive from the replica moves that the
+    controller starts by itself, for repair or balancing."""
 
     def __init__(
         self, situation: ClusterSituation, lacking: Mapping[int, Mapping[int, int]]
     ) -> None:
-        """`lacking` has the bytes that each broker has yet to receive, by Raft group. It is not
-        copied, so the caller's later changes count."""
+        """Start from the brokers' reported disks, and find the brokers that share a file system.
+
+        `lacking` has the bytes of new replicas that each broker has yet to receive, by node id and
+        then by Raft group. It is not copied, so the caller's later changes count.
+        """
         self._disks = situation.disks
         self._lacking = lacking
         brokers = situation.image.brokers
@@ -58,8 +62,9 @@ class RepairSpace:
         return available is None or size <= available
 
     def available_bytes(self, node: int, limit: Limit) -> int | None:
-        """Return the bytes left within `limit` once all copies are complete, or None if the broker
-        has not reported its disk."""
+        """Return how many more bytes fit on the broker's disk within `limit`, after all replicas
+        that are being copied to that disk have arrived. Return None if the broker has not reported
+        its disk."""
         if node not in self._sharing:
             return None
         disk = self._disks[node]

@@ -61,7 +61,7 @@ class LedPartition(NamedTuple):
 
     @property
     def voters(self) -> Nodes:
-        """Return the brokers whose replicas vote now."""
+        """Return the node ids of the partition's current Raft voters, whether in sync or not."""
         return self.in_sync + self.behind
 
 
@@ -115,8 +115,8 @@ class ClusterSituation:
 
     @cached_property
     def takers(self) -> frozenset[int]:
-        """Return the brokers that may get replicas and votes: those that are live and not
-        draining."""
+        """Return the brokers that may be given new replicas, or become voters of the metadata
+        quorum: those that are neither fenced nor being drained (`broker.drain.enable`)."""
         return frozenset(node for node in self.live if not is_draining(self.image, node))
 
     @cached_property

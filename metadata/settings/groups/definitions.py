@@ -1,4 +1,5 @@
-"""The settings of all kinds of groups, in two tables."""
+"""Combines the settings of consumer, share and streams groups into two tables: the broker-level
+settings, and those that can be set for an individual group."""
 
 from __future__ import annotations
 

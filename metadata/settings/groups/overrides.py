@@ -1,4 +1,5 @@
-"""Settings of single groups that override a broker's."""
+"""Derives the settings that can be set for an individual group, such as
+`consumer.session.timeout.ms`, from the broker-level settings that they override."""
 
 from __future__ import annotations
 

@@ -1,6 +1,8 @@
-"""Settings of share groups and of the topic that stores what they have acknowledged.
+"""Defines the settings of share groups, and of the internal topic that stores which records they
+have acknowledged.
 
-A single group can have some of them, too, under its own names.
+Some broker-level settings can be overridden for an individual share group, under a name that begins
+with `share.`.
 """
 
 from __future__ import annotations

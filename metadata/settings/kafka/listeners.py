@@ -1,8 +1,9 @@
-"""Kafka's listeners as quorate's: those for clients, and the peer listener.
+"""Translates the listeners in a Kafka broker's settings to quorate's: listeners for clients, and
+one *peer listener* for all traffic between brokers.
 
-Kafka's brokers replicate over a listener for clients, and reach the controllers over another. Here
-both go over the peer listener. It takes the place of the controller's, and must be protected as
-well as the better protected of the two.
+Kafka's brokers replicate over the inter-broker listener, and reach the controllers over the
+controller listener. In quorate, both kinds of traffic use the peer listener. It takes the
+controller listener's address, and must be at least as secure as the more secure of Kafka's two.
 """
 
 from __future__ import annotations
@@ -20,8 +21,8 @@ PROTOCOLS, CONTROLLERS = "listener.security.protocol.map", "controller.listener.
 INTER_NAME, INTER_PROTOCOL = "inter.broker.listener.name", "security.inter.broker.protocol"
 BOOTSTRAP: Final = "controller.quorum.bootstrap.servers"
 _PEER_PORTS: Final = range(9192, 9292)
-"""A broker without a controller listener gets the first of these ports that it does not otherwise
-use as its peer port."""
+"""If Kafka's settings have no controller listener, the listener for traffic between brokers gets
+the first of these ports that no other listener uses."""
 _PROTECTED: Final = ("SSL", "SASL_PLAINTEXT", "SASL_SSL")
 _ENCRYPTED: Final = frozenset(["SSL", "SASL_SSL"])
 _TLS: Final = frozenset([definition.name for definition in TLS])
@@ -31,7 +32,11 @@ _LOOPBACK: Final = "127.0.0.1"
 def translate_listeners(
     rest: dict[str, str], result: Translation, host: str, overrides: Mapping[str, str]
 ) -> None:
-    """Move the settings of listeners from `rest` to `result`. Malformed ones stay in `rest`."""
+    """Translate a Kafka broker's listener settings to quorate's, and put them into `result`.
+
+    `rest` has the settings that are not translated yet, and the translated ones are removed from
+    it. If the listener settings are malformed, they all stay there.
+    """
     try:
         bound, advertised = _endpoints(rest, LISTENERS), _endpoints(rest, ADVERTISED)
         voters = parse_voters(rest[VOTERS]) if VOTERS in rest else ()
@@ -142,11 +147,12 @@ def _for_peers(
     own: Mapping[str, str],
     result: Translation,
 ) -> None:
-    """Configure the peer listener with as much protection as Kafka's settings ask for, or refuse
-    them.
+    """Configure the listener for traffic between brokers, so that it is as secure as in the given
+    Kafka settings. If that is impossible, as with SASL but no `peer.secret`, add a refusal to
+    `result`.
 
-    `needs` has the protocols with which Kafka protects this traffic. `alone` means that this broker
-    is the only voter.
+    `needs` has the security protocols other than PLAINTEXT that Kafka would use for this traffic.
+    `alone` means that this broker is the only voter of the metadata quorum.
     """
     source = PROTOCOLS if PROTOCOLS in own else INTER_PROTOCOL if needs else LISTENERS
     chosen = "peer.listener" in own or f"{LISTENER_PREFIX}peer.ssl.keystore.location" in own

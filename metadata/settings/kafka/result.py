@@ -8,7 +8,8 @@ from dataclasses import dataclass, field
 
 @dataclass(slots=True)
 class Translation:
-    """Settings for `load_settings`, and what the operator has to know about the rest."""
+    """The result of translating a Kafka broker's settings: quorate's equivalent settings, the ones
+    that were ignored or refused, and notes for the operator."""
 
     settings: dict[str, str] = field(default_factory=dict)
     """These are the translated settings, by quorate's names. Malformed values are kept, so that

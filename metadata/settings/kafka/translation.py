@@ -46,8 +46,8 @@ _WITHOUT_MEANING: Final = frozenset(
 """These values request nothing (any broker id, no protection), so they are ignored."""
 _LISTS: Final = ("process.roles", LISTENERS, ADVERTISED, PROTOCOLS, CONTROLLERS, VOTERS)
 _POLICY: Final = "log.cleanup.policy"
-"""An empty value of this setting is not dropped, because it keeps all records, unlike the
-default."""
+"""For this setting an empty value is kept, and not treated as unset: an empty cleanup policy
+retains all records, unlike the default, `delete`."""
 _PREFERRED: Final[tuple[tuple[str, ...], ...]] = (
     ("node.id", "broker.id"),
     ("log.dirs", "log.dir"),

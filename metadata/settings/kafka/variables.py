@@ -18,7 +18,8 @@ from metadata.settings.kafka.result import Translation
 from metadata.settings.kafka.translation import translate
 
 SECRETS: Final = "/etc/kafka/secrets"
-"""The images' variables name key and password files relative to this directory."""
+"""In Kafka's container images, variables such as KAFKA_SSL_KEYSTORE_FILENAME name files in this
+directory."""
 _CLUSTER_IDS: Final = ("kraft.cluster.id", "cluster.id")
 _CONTROLLER: Final = re.compile(r"(?<![\w-])CONTROLLER://", re.IGNORECASE)
 _JAAS_OPTION: Final = "-Djava.security.auth.login.config="
@@ -117,7 +118,12 @@ def _secret(given: dict[str, str]) -> None:
 
 
 def _files(given: dict[str, str], spellings: dict[str, str], read: Callable[[str], str]) -> None:
-    """Resolve the key stores and passwords that are given as names of files in SECRETS."""
+    """Convert the settings with which Kafka's container images name files in /etc/kafka/secrets to
+    ordinary ones, in `given`.
+
+    For example, `ssl.keystore.filename` becomes the path `ssl.keystore.location`, and the file that
+    `ssl.keystore.credentials` names is read into `ssl.keystore.password`.
+    """
     for part in ("key", "keystore", "truststore"):
         for written, meant in (("filename", "location"), ("credentials", "password")):
             source, name = f"ssl.{part}.{written}", f"ssl.{part}.{meant}"

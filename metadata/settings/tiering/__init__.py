@@ -1,9 +1,12 @@
-"""Settings of tiered storage: Kafka's for topics (KIP-405, KIP-950), and ours for the store.
+"""Defines the settings of tiered storage: Kafka's for topics (KIP-405, KIP-950), and quorate's own
+for the object store.
 
-The cluster has one URL, which is in the metadata log. How a broker reaches the store, with its
-credentials, is only in that broker's file or environment: no client can read it, or send the
-credentials to another server. `definitions` has the settings, and `url` parses the addresses.
-The rules that involve several settings are in `metadata.cluster.decisions.tiering`.
+The cluster has one URL for its object store, which is kept in the metadata log. The store's server
+and credentials are only in each broker's file or environment, so no client can read them, or
+redirect the credentials to another server.
+
+`definitions` has the settings, and `url` parses the addresses. The rules that involve several
+settings are in `metadata.cluster.decisions.tiering`.
 """
 
 from __future__ import annotations
