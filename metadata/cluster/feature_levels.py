@@ -33,7 +33,7 @@ Until then, brokers only write what the release of the present level can read. N
 | 10 | `format.version=7` in `meta.properties` |
 | | write-ahead log records of which processes ran on a directory, to detect copied disks |
 | | `OwnerTokenSet`, and the tokens in the object store that show which cluster owns it |
-| | a committed offset without a leader epoch refers to the log before any was rolled back |
+| | a committed offset without a leader epoch dates from before any rollback of the log |
 | | the entry with which the key-value store skips revisions after a restore of the disks |
 
 A new format belongs to a new level, unless the newest level was never in use. A new level needs a

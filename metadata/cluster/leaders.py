@@ -19,7 +19,8 @@ from raftlog.errors import PeerFault
 from raftlog.types import MAX_TERM
 
 ROWS_PER_MESSAGE_MAX = 4096
-"""A message has at most this many rows. The receiver asks again from the version that it got."""
+"""One message between brokers has the leaders of at most this many partitions. The rest follow in
+later messages."""
 NOBODY = -1
 """This node id means that the term's leader has resigned."""
 _NODE_MAX = 2**31 - 1
