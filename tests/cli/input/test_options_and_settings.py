@@ -112,7 +112,7 @@ def test_providers(monkeypatch):
         ("${file:secrets:b}", "no 'b' in secrets"),
         ("${file:missing:a}", "missing: no such file"),
         ("${env:NOT_SET_ANYWHERE}", "in the environment"),
-        ("${vault:a:b}", "none of FileConfigProvider"),
+        ("${vault:a:b}", "not one of FileConfigProvider"),
         ("${env:HOME}" * 101, "more than 100"),
         ("${env:HOME}\nconfig.providers.env.param.allowlist.pattern=A", "not supported"),
     ],

@@ -109,7 +109,7 @@ def test_a_periodic_task_is_tried_again(monkeypatch, where, task):
     cluster.run(produce(cluster, client))
 
 
-@pytest.mark.parametrize("where", ["Reconciler._make_plan", "Plan"])
+@pytest.mark.parametrize("where", ["Reconciler._make_plan", "ReconcilerPlan"])
 def test_balancing_is_tried_again(monkeypatch, where):
     calls = plant(monkeypatch, f"metadata.quorum.reconciler.{where}")
     with watching(expected="duty balancing") as seen:
