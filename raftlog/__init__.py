@@ -99,7 +99,8 @@ if TYPE_CHECKING:
     )
 
 __version__ = "0.5.0"
-"""Both of the project's wheels take their version number from here."""
+"""This is the version of raftlog and of quorate. The builds of both Python distributions read it
+from here."""
 
 __all__ = [
     # a service

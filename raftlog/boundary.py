@@ -52,8 +52,9 @@ _REFUSALS = (
     errors.GroupOffline,
 )
 _REFUSERS = ("raftlog.core.", "raftlog.engine.group.")
-"""An exception that passes through raftlog's core or engine normally ends the process. The errors
-in `_REFUSALS` do not if these modules raise them, because they do so before changing any state."""
+"""An exception that passes through the Raft implementation normally ends the process. Errors that
+merely refuse a request (`_REFUSALS`, such as ChangeRefused) do not if they come from modules with
+these prefixes, which raise them before changing any state."""
 _WRITES = frozenset({"pwrite", "sync", "sync_directory"})
 """An OSError from one of these methods of `seams.File` or `seams.FileSystem` is a failed write, and
 always ends the process."""
@@ -118,8 +119,9 @@ def watching(*, expected: str | None = None) -> Iterator[list[Contained]]:
 
 
 def _tell_watchers(place: str, error: Exception) -> bool:
-    """Hand an unexpected, non-fatal exception to the innermost test that collects those caught at
-    `place` (see `watching`). Return whether that test has declared it as expected."""
+    """Report an unexpected, non-fatal exception to the innermost `with watching()` block of a test
+    that matches `place`, the label of the code that caught it. Return whether that block has
+    declared the exception as expected."""
     for expected, seen in reversed(_watchers):
         if place.startswith(expected or ""):
             seen.append(Contained(place, error))
@@ -142,8 +144,9 @@ class Boundary:
         *,
         strict: bool = False,
     ) -> None:
-        """`fatal` is called to end the process. With `strict`, which simulations use, every
-        exception is fatal."""
+        """`fatal` is called to end the process after an unexpected exception that it must not
+        survive. With `strict`, which simulations use, that applies to every unexpected
+        exception."""
         self.strict = strict
         self._now_us = now_us
         self._fatal = fatal
@@ -267,8 +270,8 @@ def _frames(error: BaseException) -> list[Frame]:
 
 
 def boundary_of(reactor: Reactor) -> Boundary:
-    """Return the `Boundary` of the engine that owns `reactor`, which decides whether an
-    unexpected exception ends the process. If no engine owns it, return one that raises every
+    """Return the `Boundary` (the object that decides whether an unexpected exception ends the
+    process) that belongs to `reactor`. If `reactor` has none, return one that raises every
     exception again."""
     boundary: Boundary | None = getattr(reactor, "boundary", None)
     return boundary or Boundary(reactor.now_us, strict=True)

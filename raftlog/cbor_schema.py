@@ -227,8 +227,8 @@ class Struct:
         self._unpack = tuple([kind.unpack for _, kind in fields])
         kinds = {kind for _, kind in fields}
         self._same = next(iter(kinds)) if len(kinds) == 1 else None
-        """If all fields share one schema, this is that schema. A row of integers is then validated
-        without a call for each."""
+        """If all fields of the struct share one schema, this is that schema, and otherwise None. It
+        lets a struct that has only integers be validated without a call for each field."""
 
     def pack(self, value: Any) -> list[object]:
         values = [getattr(value, name) for name, _ in self.fields]
@@ -250,8 +250,8 @@ class Struct:
 
 
 def _located(items: Sequence[Any], locations: list[tuple[str, _Convert]]) -> SchemaError:
-    """Convert the items again to find the first error, and prefix its path with the item's
-    location.
+    """Validate `items` again after a failure, to find the first invalid one, and prefix the path in
+    its error with that item's location.
 
     Paths are built only after a failure, so that valid data does not pay for them.
     """

@@ -17,8 +17,8 @@ from raftlog.seams import Reactor, Timer
 
 T = TypeVar("T", bound=Hashable)
 STALE_MAX: Final = 1_000
-"""The heap is rebuilt when it has this many entries more than twice the number of live
-deadlines."""
+"""The heap of deadlines is rebuilt without its outdated entries when its size exceeds twice the
+number of current deadlines by this much."""
 
 
 class Deadlines(Generic[T]):
@@ -42,8 +42,8 @@ class Deadlines(Generic[T]):
         self._late_us = late_us
         self._heap: list[tuple[int, int, T]] = []
         self.due: dict[T, int] = {}
-        """This maps each item to the time of its live heap entry; its other entries are stale.
-        Callers must not change it."""
+        """This maps each item to the deadline under which it is in the heap. Any other heap entries
+        of that item are outdated. Callers must not change the mapping."""
         self._sequence = 0
         self._timer: Timer | None = None
         self._timer_us = 0

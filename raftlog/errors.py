@@ -55,9 +55,9 @@ class OfflineCause(IntEnum):
     replica's group without it."""
     HALF_RECOVERED = 5
     CUT_BY_REPLAY = 6
-    """The replica may have lost entries in crash recovery under an earlier release, which truncated
-    its files to their last checkpoint and then could not replay the later entries from the
-    write-ahead log."""
+    """The replica may have lost entries under an earlier release: crash recovery truncated its
+    files to the last position that was known to be synced, and then could not restore the later
+    entries from the write-ahead log."""
     REWOUND = 7
     """The cluster was restored from disk snapshots, and the group continued from an earlier state
     than this replica has. The broker replaces such a replica automatically."""
@@ -97,7 +97,8 @@ class CorruptLog(RaftError):
 
 
 class Diverged(CorruptLog):
-    """A replica's log differs from its leader's. It never returns, and must be replaced."""
+    """A replica's log contradicts its leader's. That replica never returns to service, and must be
+    replaced."""
 
     _cause = OfflineCause.DIVERGED
 
@@ -113,8 +114,8 @@ class Inaccessible(CorruptLog):
 
 
 class ReadFailed(Exception):
-    """The background read that `WouldBlock.wait` started was too slow, or lacked a file descriptor
-    or memory. The caller may retry."""
+    """A disk read that ran in the background, so as not to block the event loop, was too slow or
+    lacked a file descriptor or memory. The caller may retry."""
 
 
 ReadDone = Callable[[ReadFailed | None], None]

@@ -13,12 +13,14 @@ OF_ENGINE = {"open_machines": "raftlog.engine.former_names"}
 OF_DISK = dict.fromkeys(
     ("Recovered", "RecoveredGroup", "RetirablePart", "Wal", "WalStatistics"), "raftlog.wal"
 )
-"""These tables map each name that a package used to export to the module that has it now."""
+"""`OF_ENGINE` and `OF_DISK` map each name that `raftlog`, `raftlog.engine` or `raftlog.disk` used
+to export to the module that has it now."""
 
 
 def warn(old: str, new: str, depth: int = 1) -> None:
-    """Issue a DeprecationWarning that points at the user's code. `depth` is the number of library
-    functions between that code and this call."""
+    """Issue a DeprecationWarning that `old` is replaced by `new`, attributed to the user's code.
+    `depth` is the number of raftlog's own functions on the stack between that code and this
+    call."""
     warnings.warn(f"{old} is deprecated: use {new}", DeprecationWarning, stacklevel=depth + 2)
 
 
@@ -69,7 +71,7 @@ def scanned_groups(given: Any, books: Any) -> Any:
 
 
 def skew_before_latency(wall_skew_ms: Any, latency: Any) -> tuple[int, Any]:
-    """Warn that a VirtualProcess got `wall_skew_ms` and `latency` in their deprecated positional
-    order, and return the two values."""
+    """Warn that a simulated process (`VirtualProcess`) was given its clock skew and its latency as
+    positional arguments in the deprecated order, and return the two values."""
     warn("wall_skew_ms of VirtualProcess before latency", "wall_skew_ms=...", 2)
     return wall_skew_ms, latency

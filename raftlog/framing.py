@@ -58,8 +58,8 @@ def take_frames(
 
 
 class FrameTaker:
-    """Splits one connection's input into frames for `take`. A PeerFault is passed to `refuse`,
-    which must close the connection."""
+    """Splits one connection's input into frames, and passes each to the callback `take`. A protocol
+    violation (PeerFault) is passed to the callback `refuse`, which must close the connection."""
 
     __slots__ = ("_max_frame_bytes", "_refuse", "_take")
 

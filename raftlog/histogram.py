@@ -15,7 +15,7 @@ and 1."""
 
 
 class HistogramCounts(NamedTuple):
-    """This is an immutable copy of a histogram's counts, taken at one moment."""
+    """This holds the counts of a histogram's buckets at one moment, and is immutable."""
 
     buckets: tuple[int, ...] = (0,) * BUCKETS
     total: int = 0
@@ -36,7 +36,7 @@ class HistogramCounts(NamedTuple):
 
 
 class Histogram:
-    """Counts integers in buckets whose bounds are powers of two. The owner chooses the unit."""
+    """Counts integers, of any unit, in buckets whose bounds are powers of two."""
 
     __slots__ = ("_buckets", "_total")
 

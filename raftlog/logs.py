@@ -18,8 +18,8 @@ from raftlog.seams import Reactor
 WARNING_US = 60_000_000
 WINDOW_US = 10_000_000
 KEYS_MAX = 1000
-"""Suppressed log lines are counted separately for at most this many causes per window. The rest are
-counted together."""
+"""Log lines that the rate limit suppresses are counted separately for at most this many causes in
+each period of ten seconds. The rest are counted together."""
 OTHERS = "others"
 
 _STANDARD = structlog.wrap_logger(
@@ -76,8 +76,8 @@ class LineLimit:
         all_max: int,
         tell_left_out: Callable[[Counter[str]], None],
     ) -> None:
-        """`tell_left_out` is called at the end of a window in which lines were suppressed, with
-        their number for each cause."""
+        """`tell_left_out` is called at the end of each ten-second period in which log lines were
+        suppressed, with their number for each cause."""
         self._reactor = reactor
         self._each_max = each_max
         self._all_max = all_max

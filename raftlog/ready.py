@@ -27,8 +27,8 @@ from raftlog.types import Configuration, Entry, HardState, ReplicaId, Role, Snap
 
 
 class ReadState(NamedTuple):
-    """The linearizable read `context` may be served once entry `index` is applied. A negative
-    `index` means that the caller should retry."""
+    """This answers a request for a linearizable read: the read with the id `context` may be served
+    once entry `index` is applied. A negative `index` means that the caller should retry."""
 
     context: int
     index: int  # type: ignore[assignment]  # takes the name of tuple.index
@@ -50,8 +50,8 @@ class SnapshotWanted(NamedTuple):
 
     follower: ReplicaId
     index: int  # type: ignore[assignment]  # takes the name of tuple.index
-    """The snapshot being sent ends at this index. 0 asks the engine to start with its newest
-    snapshot."""
+    """The snapshot that is being sent to the follower ends at this index. 0 means that a new
+    transfer should start, with the newest snapshot."""
     cursor: int
 
 
@@ -77,8 +77,9 @@ class PausedRead(NamedTuple):
     """
 
     follower: ReplicaId | None
-    """The leader was reading entries for this follower. None means that a follower was reading for
-    itself, to commit or to truncate."""
+    """The leader needs the postponed disk read for entries to send to this follower. None means
+    that this replica is a follower, and needs the read to advance its commit index or to truncate
+    its log."""
     error: WouldBlock
 
 

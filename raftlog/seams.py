@@ -51,10 +51,11 @@ class Reactor(Protocol):
         *,
         background: bool = False,
     ) -> None:
-        """Run blocking `job` on the storage thread, then `done(error or None)` on the loop.
+        """Run the blocking function `job` on the storage thread, and then `done(error or None)` on
+        the event loop.
 
-        Jobs of one storage thread run in the order given, one at a time. `background` is a second
-        thread, for segment syncs that must not delay the write-ahead log's.
+        Jobs of one thread run in the order given, one at a time. With `background`, a second thread
+        is used, so that syncs of segment files do not delay those of the write-ahead log.
         """
 
     def offload_read(

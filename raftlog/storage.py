@@ -16,8 +16,8 @@ from raftlog.types import Configuration, Entry, LogPosition, SnapshotMeta
 
 
 class LogReader(Protocol):
-    """Through this interface the Raft core reads the entries that the engine has stored from
-    earlier Readies.
+    """Through this interface the Raft algorithm reads the log entries that were already handed out
+    for storing.
 
     `end_offset` and `read` may raise WouldBlock instead of waiting for the disk: see
     `raftlog.ready.PausedRead`. The other methods answer from memory.
@@ -71,8 +71,9 @@ class GroupLog(LogReader, Protocol):
         """Delete entry `first` and all later ones. `first` is always after the snapshot."""
 
     def checkpoint(self) -> Checkpoint:
-        """Return a checkpoint for the log's current end. It may be recorded only after a `sync_job`
-        that was made at the same time has run."""
+        """Return a checkpoint: a record of the log's current end, from which crash recovery can
+        reopen its files. It may be saved only after the files are synced, by a function that
+        `sync_job` returned at the same time."""
 
     def sync_job(self) -> Callable[[], None]:
         """Return a job for the storage thread that makes all entries appended so far durable.
@@ -106,10 +107,11 @@ class PinnedFile(Protocol):
     """The path is relative to the file system that holds the write-ahead log."""
 
     def sync(self) -> None:
-        """Make the file and its name durable. Any thread may call this, any number of times.
+        """Make the file and its directory entry durable. Any thread may call this, any number of
+        times.
 
-        Errors are those of `GroupLog.sync_job`. After another sync of the file has failed, this one
-        must fail too.
+        An OSError ends the process, and CorruptLog takes only this Raft group offline. After
+        another sync of the file has failed, this one must fail too.
         """
 
     def release(self) -> None:
@@ -143,8 +145,8 @@ class ReferableLog(GroupLog, Protocol):
 
 @runtime_checkable
 class DirectLog(ReferableLog, Protocol):
-    """A GroupLog implements this further extension of `ReferableLog` if it can hold appended
-    payloads in memory, and write them only when their file is synced."""
+    """A Raft group's log implements this interface, in addition to `ReferableLog`, if it can hold
+    appended payloads in memory and write them only when their file is synced."""
 
     def append_direct(self, entries: Sequence[Entry]) -> None:
         """Append entries like `append`, except that the log may put off writing their payloads

@@ -124,8 +124,8 @@ class _Driver:
         self._is_running = self._has_ended = False
 
     def resume(self, number: int, answer: object) -> None:
-        """Resume the coroutine with the result of its call `number`. Late and repeated results are
-        ignored."""
+        """Resume the coroutine with `answer`, the result of its `await` with the sequence number
+        `number`. Late and repeated results are ignored."""
         if number != self._answers or self._has_ended:
             return
         self._answers, self._answer = number + 1, answer
@@ -150,8 +150,9 @@ class _Driver:
         del outcome
 
     def stop(self) -> None:
-        """Close the coroutine now, without waiting for what it awaits. The constructor's `goes_on`
-        callback must already return False."""
+        """Close the coroutine now, without waiting for what it awaits. The predicate `goes_on`,
+        which tells this driver whether the coroutine should keep running, must already return
+        False."""
         self.resume(self._answers, None)
 
     def _advance(self) -> bool:
@@ -207,8 +208,9 @@ class Task:
         as_long_as: Callable[[], bool] = lambda: True,
         on_end: Callable[[], object] = lambda: None,
     ) -> None:
-        """`as_long_as` is checked after every wait, so that the work never outlives a condition
-        such as a leadership. `on_end` is called once, however the task ends."""
+        """The coroutine `work()` is stopped once `as_long_as()` returns False, which is checked
+        after every wait. So it never outlives a condition such as a leadership. `on_end` is called
+        once, however the task ends."""
         self._reactor = reactor
         self._place = f"duty {name}"
         self._work = work

@@ -20,7 +20,8 @@ import cbor2
 from raftlog.types import Buffer
 
 _NEGATIVE, _TEXT, _MAP = 1, 3, 5
-"""These are CBOR major types. The scan relies on their order: numbers, strings, lists, maps."""
+"""These are three of CBOR's major types. The validation of untrusted input relies on the order of
+those types: numbers, strings, lists, maps."""
 _WHOLE: Final = frozenset([*range(24), *range(0x20, 0x38), 0xF4, 0xF5, 0xF6])
 """Each of these bytes is a complete CBOR value: -24 to 23, false, true or null."""
 _SHORT_NUMBERS: Final = {0x18: 2, 0x19: 3, 0x1A: 5}
@@ -93,8 +94,8 @@ class CborScan:
 
     __slots__ = ("_at", "_data", "_depth_left", "_items_left")
     _text_keys_parity: ClassVar[int] = 0
-    """A map's items alternate between keys and values. 0 requires the keys to be text, and -1
-    allows any keys."""
+    """This selects which items of a CBOR map must be text. Keys and values alternate, so 0 selects
+    the keys; -1 selects nothing, and allows keys of any type."""
 
     def __init__(self, data: bytes, items_max: int, depth_max: int) -> None:
         self._data = data
@@ -152,7 +153,8 @@ class CborScan:
         self._depth_left += 1
 
     def _special(self, head: int) -> None:
-        """Refuse a tag, a float or another simple value. Subclasses override this to allow some."""
+        """Raise InvalidCbor for the CBOR tag, float or other simple value whose first byte is
+        `head`. Subclasses override this to allow some."""
         raise InvalidCbor("tags, floats and other simple values are not allowed here")
 
     def _argument(self, info: int) -> int:

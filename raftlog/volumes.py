@@ -22,7 +22,7 @@ class Volume(NamedTuple):
     total_bytes: int
     free_bytes: int
     total_inodes: int = 0
-    """The total is 0 if the file system does not limit its inodes, as with btrfs."""
+    """This is the file system's number of inodes, or 0 if it does not limit them, as with btrfs."""
     free_inodes: int = 0
     device: int = 0
 
@@ -49,10 +49,11 @@ def volume_of(fs: FileSystem, path: str) -> Volume:
 
 
 def usable_bytes(fs: FileSystem, path: str) -> int:
-    """Return the free bytes for new files in `path`.
+    """Return the free bytes for new files in `path`, or 0 if its file system has almost run out of
+    inodes.
 
-    The result is 0 once less than a quarter of the reserved inodes is free. Those are kept for the
-    writes that cannot be refused.
+    That is the case once less than a quarter of `Volume.reserved_inodes` is free. The last inodes
+    are kept for writes that cannot be refused.
     """
     volume = volume_of(fs, path)
     return volume.free_bytes if volume.free_inodes >= volume.reserved_inodes // 4 else 0

@@ -103,8 +103,8 @@ def on_append(
 
 
 def resume(replica: RaftReplica, state: Follower) -> None:
-    """Retry the commit or the append that this follower postponed, now that the engine's read from
-    the disk has finished."""
+    """Retry the commit or the append that this follower postponed for a disk read, now that the
+    read has finished."""
     request, state.paused_append, state.paused = state.paused_append, None, False
     commit = min(state.paused_commit, replica.log.last_index)
     if commit > replica.log.commit and replica.installing is None:
@@ -134,8 +134,8 @@ def may_answer(replica: RaftReplica, state: Follower) -> bool:
 
 
 def answer(replica: RaftReplica, state: Follower) -> None:
-    """Acknowledge the leader's entries or request its next snapshot chunk, if such a reply is due
-    and `may_answer` allows it."""
+    """Acknowledge the leader's entries or request its next snapshot chunk, if that reply is due,
+    the current term is durable, and no replication throttle forbids it."""
     if not may_answer(replica, state):
         return
     if state.ack_due:

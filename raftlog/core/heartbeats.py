@@ -96,7 +96,8 @@ def hurry(replica: RaftReplica, leader: RaftLeader, progress: Progress) -> None:
 
 
 def _resting(replica: RaftReplica, leader: RaftLeader) -> bool:
-    """Return whether no read or transfer is pending, and only silent or disconnected followers need
+    """Return whether this leader is idle apart from unreachable followers: no linearizable read or
+    leadership transfer is pending, and every follower is disconnected, silent, or needs no
     messages."""
     if leader.reads.waiting:
         return False
@@ -110,8 +111,8 @@ def _resting(replica: RaftReplica, leader: RaftLeader) -> bool:
 
 
 def beat(replica: RaftReplica, leader: RaftLeader, progress: Progress) -> None:
-    """Send one heartbeat to a follower. It carries the newest ReadIndex round while a round is
-    open."""
+    """Send one heartbeat to a follower. While linearizable reads wait for a quorum, it carries the
+    number of the newest ReadIndex round."""
     # A heartbeat has no previous entry for the follower to check. So its commit index must not
     # exceed `match`, or the follower could commit entries that differ from the leader's.
     commit = min(progress.match, replica.log.commit)

@@ -1,8 +1,9 @@
-"""Checks a replica's invariants before each Ready is handed out, in production too.
+"""Checks a Raft replica's invariants before each batch of its output (`Ready`) is handed out, in
+production too.
 
-So a replica whose state is broken neither stores nor sends anything: the engine stops, and the
-process exits. The checks take constant time. No message can make one fail, because the protocols
-refuse or ignore whatever would break it.
+So a replica whose state is broken neither stores nor sends anything, and the process exits. The
+checks take constant time. No peer's message can make one fail, because messages that would break an
+invariant are refused or ignored.
 """
 
 from __future__ import annotations

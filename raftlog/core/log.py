@@ -200,8 +200,8 @@ class RaftLog:
         self.commit = index
 
     def take(self) -> list[Entry]:
-        """Return the entries that no Ready has carried yet. The engine must make them readable
-        through `LogReader`."""
+        """Return the new entries that have not been handed out for storing yet, and mark them as
+        handed out. The caller must make them readable through `LogReader`."""
         fresh = self._tail[self.handed - self._tail_base :]
         self.handed = self.last_index
         return fresh
@@ -219,8 +219,8 @@ class RaftLog:
         self._tail_base = index
 
     def compact(self, position: LogPosition) -> None:
-        """Move the log's start to a snapshot at the committed `position`. The engine may delete the
-        entries up to there."""
+        """Move the log's start to a snapshot at the committed `position`. The stored entries up to
+        there may then be deleted."""
         if position.index > self.commit:
             raise AssertionError(f"snapshot {position.index} above commit {self.commit}")
         if position.index > self.start.index:

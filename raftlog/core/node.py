@@ -53,7 +53,7 @@ from raftlog.types import (
 
 
 class NodeStatistics(NamedTuple):
-    """This is a sample of one Raft replica's role and log positions, for metrics."""
+    """This holds one Raft replica's role and log positions at one moment, for metrics."""
 
     role: Role
     term: int
@@ -67,7 +67,8 @@ class NodeStatistics(NamedTuple):
     held_messages: int
     """This many messages are held back until the current term and vote are durable."""
     unstored_writes: int
-    """This many Readies have a write that the engine has not yet reported as durable."""
+    """This many batches of Raft output (`Ready`) have entries or a vote that the caller has begun
+    to store, and has not yet reported as durable."""
 
 
 class Node:
@@ -273,8 +274,9 @@ class Node:
                 following.own_durable(replica, state)
 
     def resume(self, follower: ReplicaId | None) -> None:
-        """Retry the work that a `PausedRead` for `follower` postponed, once that read has finished
-        or failed. An outdated call is harmless."""
+        """Retry the work that was postponed while log data was read from the disk, once that read
+        has finished or failed. `follower` is the replica for which a leader needed the data, or
+        None if this replica needed it for itself. An outdated call is harmless."""
         replica = self._replica
         state = replica.state
         if type(state) is RaftLeader and follower is not None and follower in state.peers:
@@ -283,8 +285,8 @@ class Node:
             following.resume(replica, state)
 
     def repeat_commit(self) -> None:
-        """Make the next Ready report the commit index again, because the engine could not apply it
-        the last time."""
+        """Make the next `Ready` (batch of Raft output) report the commit index again, because the
+        caller could not apply the committed entries the last time."""
         self._reported_commit = -1
 
     def renew_term(self, now_us: int) -> None:
@@ -357,8 +359,8 @@ class Node:
     def snapshot_chunk(
         self, follower: ReplicaId, meta: SnapshotMeta, cursor: int, data: bytes, done: bool
     ) -> None:
-        """Send `follower` the snapshot chunk that the engine has read for a `SnapshotWanted`. A
-        chunk that is no longer needed is ignored."""
+        """Send `follower` a chunk of this leader's snapshot, which the caller has read from the
+        disk on request (`SnapshotWanted`). A chunk that is no longer needed is ignored."""
         leader = self._replica.state
         progress = leader.peers.get(follower) if type(leader) is RaftLeader else None
         if progress is not None:
@@ -366,8 +368,8 @@ class Node:
             snapshots.send(self._replica, progress, chunk)
 
     def snapshot_taken(self, meta: SnapshotMeta) -> None:
-        """Report that the engine has a snapshot up to `meta.position`, which must be committed. The
-        core reads no entries up to there any more."""
+        """Report that the caller has saved a snapshot up to `meta.position`, which must be
+        committed. This replica then reads no entries up to there any more."""
         replica = self._replica
         if meta.position.index > replica.log.start.index:
             replica.log.compact(meta.position)
@@ -394,10 +396,10 @@ class Node:
             )  # it counted as heard until now
 
     def set_absent(self, replica: ReplicaId, absent: bool) -> bool:
-        """Tell a leader whether the engine lacks a connection to `replica`, and return whether that
-        is a change.
+        """Tell a leader whether its node has no connection to the follower `replica`, and return
+        whether that is a change.
 
-        An engine that reports a lost connection must also report its return, because an absent
+        A caller that reports a lost connection must also report its return, because a disconnected
         follower gets no heartbeats.
         """
         leader = self._replica.state
@@ -431,9 +433,9 @@ class Node:
         return progress is not None and heartbeats.knows_leader(self._replica, progress)
 
     def delegate_commit(self, replica: ReplicaId) -> int:
-        """Take over from this leader the sending of commit indexes to `replica`, so that they can
-        travel with the heartbeat that the two nodes share for all groups. Return the index to send
-        now, or 0 for none.
+        """Make this leader stop sending its commit index to the follower `replica`, because the
+        caller will put it into the one heartbeat that the two nodes share for all Raft groups.
+        Return the commit index that the caller should send now, or 0 for none.
 
         This lasts for as long as that heartbeat replaces the group's own. Call again after each
         commit, and while `is_behind` is true.
@@ -511,7 +513,8 @@ class Node:
     # -- decisions
 
     def has_ready(self) -> bool:
-        """Return whether a call of `ready` would have anything for the engine to do."""
+        """Return whether `ready` would return any work for the caller, such as messages to send or
+        entries to store or apply."""
         replica = self._replica
         log = replica.log
         if (
@@ -578,8 +581,9 @@ class Node:
             ready.configuration = self._reported_configuration = replica.membership.active
 
     def _note_write(self, ready: Ready) -> None:
-        """Add the hard state and any snapshot chunk to `ready`, and record which entries
-        `stored(ready.number)` will confirm as durable."""
+        """Add the hard state and any snapshot chunk to `ready`, the batch of Raft output being
+        built. Also record which entries will count as durable when the caller reports that batch as
+        stored."""
         replica = self._replica
         if replica.hard_dirty:
             ready.hard_state = HardState(replica.term, replica.vote)
@@ -603,7 +607,7 @@ class Node:
 
     @property
     def deadline(self) -> int | None:
-        """Return the time at which the engine must call `tick` next, or None if no tick is needed
+        """Return the time at which the caller must call `tick` next, or None if no tick is needed
         before another event."""
         replica = self._replica
         state = replica.state
@@ -659,8 +663,9 @@ class Node:
 
     @property
     def is_catching_up(self) -> bool:
-        """Return whether this replica still refuses to vote, because a copy of it has run under the
-        same id and it has no entry from a newer leader yet (see `catch_up_before_voting`)."""
+        """Return whether this replica still refuses to vote, because another process has run on a
+        copy of its disk under the same id. It votes again once it has an entry from a newer leader
+        (see `catch_up_before_voting`)."""
         return self._replica.is_suspect and self._replica.is_joining
 
     @property
@@ -677,8 +682,7 @@ class Node:
 
     @property
     def term(self) -> int:
-        """Return the current term. It is not durable yet while a Ready with a hard state is being
-        stored."""
+        """Return the current Raft term. Just after a change, it may not be durable yet."""
         return self._replica.term
 
     @property
@@ -784,8 +788,8 @@ class Node:
         """Return the index up to which all reachable followers have this leader's log, or 0 if this
         replica does not lead.
 
-        If the engine compacts its log no further, followers that are a little behind need no
-        snapshot. Unreachable followers do not hold compaction back.
+        If the caller compacts the log only up to this index, followers that are a little behind
+        need no snapshot. Unreachable followers do not hold compaction back.
         """
         replica = self._replica
         leader = replica.state

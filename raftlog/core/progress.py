@@ -32,8 +32,9 @@ from raftlog.core.timing import Timing
 from raftlog.types import ReplicaId
 
 SMALL_PROBE_BYTES = 4096
-"""A probe with at most this much payload is sent again when its reply is overdue. After a larger
-probe the leader sends an empty append instead, because the probe may only be slow."""
+"""A probe is the single append with which a leader looks for the index where a follower's log
+matches its own. One with at most this much payload is sent again when its reply is overdue. After a
+larger probe the leader sends an empty append instead, because the probe may only be slow."""
 
 
 class ProgressState(IntEnum):
@@ -91,14 +92,15 @@ class Progress:
         `next` are in flight. In PROBE, sending does not advance it."""
         self.state = ProgressState.PROBE
         self.probe_sent = False
-        """In PROBE, this is true while a probe awaits its reply, and no second probe may be
-        sent."""
+        """This is true while the leader waits for the reply to a probe (a single append that looks
+        for the index where the follower's log matches), and so may send no second one."""
         self.probe_end = 0
-        """The unanswered probe ends at this index. It is 0 if no probe is in flight, or if the
-        probe is no larger than `SMALL_PROBE_BYTES`."""
+        """The unanswered probe (a single append that looks for where the follower's log matches)
+        ends at this index. It is 0 if no probe is in flight, or if the probe is no larger than
+        `SMALL_PROBE_BYTES`."""
         self.paused = False
-        """Replication to the follower is paused while the engine reads the entries at `next` from
-        disk."""
+        """This is true while replication to the follower waits for its next entries to be read from
+        the leader's disk."""
         self.inflight: list[tuple[int, int]] = []
         """Each pipelined append that awaits its ack is listed as (last index, payload bytes),
         oldest first. The list is empty outside REPLICATE."""
@@ -113,9 +115,9 @@ class Progress:
         """The follower has every entry that was committed at this time, like Kafka's
         `lastCaughtUpTimeMs`. -1 means that no such time is known."""
         self.target = 0
-        """The follower has to acknowledge this index to count as caught up at the time `target_us`,
-        when it was the leader's commit index. So a follower that is always a little behind a busy
-        leader still counts as keeping up."""
+        """This was the leader's commit index at the time `target_us`. Once the follower
+        acknowledges it, the follower counts as having been caught up at that time. So a follower
+        that is always a little behind a busy leader still counts as keeping up."""
         self.target_us = -1
         self.beat_us = 0
         """The leader last sent the follower a heartbeat at this time; 0 makes the next one due."""
@@ -139,12 +141,14 @@ class Progress:
         self.read_round = 0
         """The follower has confirmed this leadership in all ReadIndex rounds up to this number."""
         self.snapshot_index = 0
-        """In SNAPSHOT, the snapshot being sent ends at this index; 0 until the engine has chosen
-        one."""
+        """While the follower is being sent a snapshot, this is the snapshot's last index. It is 0
+        until the first chunk has been read."""
         self.snapshot_cursor = 0
-        """In SNAPSHOT, the follower expects the chunk that starts at this byte position."""
+        """While the follower is being sent a snapshot, it expects the chunk that starts at this
+        byte position."""
         self.asked_us = 0
-        """A snapshot chunk was last requested from the engine, or sent, at this time."""
+        """At this time the leader last sent the follower a snapshot chunk, or requested one from
+        the disk for it."""
 
     def may_send(self, timing: Timing) -> bool:
         """Return whether flow control allows another append with entries to this follower."""
@@ -199,8 +203,8 @@ class Progress:
         self._enter(ProgressState.PROBE, max(next_index, self.match + 1))
 
     def snapshot(self) -> None:
-        """Switch this follower to receiving a snapshot instead of appends. Which snapshot is
-        decided later, when the engine supplies the first chunk."""
+        """Switch this follower to receiving a snapshot instead of appends. Which snapshot it gets
+        is decided later, when the first chunk is read from the disk."""
         self._enter(ProgressState.SNAPSHOT, self.next)
         self.snapshot_index = 0
         self.snapshot_cursor = 0

@@ -29,8 +29,8 @@ the caller to retry."""
 
 
 def ask(replica: RaftReplica, context: int, now_us: int) -> None:
-    """Queue a linearizable read for the round that starts with the next Ready, unless the leader's
-    lease can answer it at once."""
+    """Queue a linearizable read, with the id `context`, for the next round of ReadIndex heartbeats,
+    unless the leader's lease can answer it at once."""
     leader = replica.state
     if type(leader) is not RaftLeader or leader.reads.waiting >= MAX_WAITING_READS:
         replica.reads.append(ReadState(context, -1))

@@ -43,8 +43,8 @@ further term, at most this many times."""
 
 @dataclass(slots=True)
 class Write:
-    """This records the write of a Ready that the engine has taken and not yet reported as
-    durable."""
+    """This records one write of Raft state to the disk that has been handed out (in a `Ready`), and
+    not yet reported as durable."""
 
     number: int
     last_index: int
@@ -142,10 +142,10 @@ class RaftReplica:
         """The replica does not vote until its log has an entry of a later term than this. It is -1
         for an initial voter."""
         self.deposes_leader = self.is_suspect = False
-        """These flags are set when a copy of this replica has voted and acknowledged entries
-        under the same id. `deposes_leader` makes it force the next leader that it hears to step
-        down, and `is_suspect` marks that it must catch up before it votes. See
-        `Node.catch_up_before_voting`."""
+        """These two flags are set when another process, on a copy of this replica's disk, has voted
+        and acknowledged entries under the same id. `deposes_leader` makes this replica force the
+        next leader that it hears to step down, and `is_suspect` marks that it must catch up before
+        it votes. See `Node.catch_up_before_voting`."""
         self.outbound: ReplicationThrottle | None = None
         self.inbound: ReplicationThrottle | None = None
         """These throttles limit the data sent to learners, and received as a learner. All groups of
@@ -202,7 +202,8 @@ class RaftReplica:
             self.held.append((to, message))
 
     def release_held(self) -> None:
-        """Move the held messages to the outbox, now that the current term and vote are durable."""
+        """Queue for sending the messages that had to wait until the current term and vote were
+        durable, which they now are."""
         self.outbox.extend(self.held)
         self.held.clear()
 
@@ -301,8 +302,8 @@ class RaftReplica:
     # -- commit
 
     def advance_commit(self, index: int) -> None:
-        """Raise the commit index to `index`, and set `confirmed` if an entry of the current
-        leader's term is now committed."""
+        """Raise the commit index to `index`, and note (in `confirmed`) whether an entry of the
+        current leader's term is now committed."""
         self.log.commit_to(index)
         if not self.confirmed:
             self.check_confirmed()
@@ -317,18 +318,18 @@ class RaftReplica:
             self.pause(state, error)
 
     def pause(self, state: Follower, error: WouldBlock) -> None:
-        """Suspend this follower until the disk read that raised `error` has finished: the next
-        Ready asks the engine to call `Node.resume` then. Do nothing if the follower already waits
+        """Suspend this follower until the disk read that raised `error` has finished; the code that
+        does the I/O is asked to call `Node.resume` then. Do nothing if the follower already waits
         for a read."""
         if not state.paused:
             state.paused = True
             self.paused += (PausedRead(None, error),)
 
     def check_confirmed(self) -> None:
-        """Set `confirmed` if the leader is known and an entry of its term is committed.
+        """Set the flag `confirmed` if the leader is known and an entry of its term is committed.
 
-        While a snapshot is being installed, the stored log is no longer the one that `log`
-        describes, so nothing is looked up in it. `snapshots` checks again afterwards.
+        Do nothing while a snapshot is being installed, because the stored log then no longer
+        matches the positions in memory. The check is repeated after the installation.
         """
         if self.installing is not None or self.confirmed:
             return

@@ -54,8 +54,9 @@ def lead(replica: RaftReplica) -> None:
 
 
 def propose(replica: RaftReplica, kind: EntryKind, span: int, payload: bytes) -> Entry:
-    """Append the application's entry to the leader's log, and return it. The next Ready stores and
-    sends it. Raises NotLeader or Overloaded."""
+    """Append the application's entry, which takes `span` offsets, to the leader's log in memory,
+    and return it. It is stored and sent with the next batch of Raft output. Raises NotLeader or
+    Overloaded."""
     leader = replica.state
     if type(leader) is not RaftLeader or not replica.confirmed:
         raise NotLeader(_why_not(replica), replica.leader)
@@ -151,8 +152,8 @@ def _feed(
 
 
 def resume(replica: RaftReplica, leader: RaftLeader, progress: Progress) -> None:
-    """Continue to replicate to a follower, now that the engine has read its entries or its snapshot
-    chunk from the disk."""
+    """Continue to replicate to a follower, now that the entries or the snapshot chunk that it needs
+    have been read from the disk."""
     progress.paused = False
     if progress.state is ProgressState.SNAPSHOT:
         snapshots.ask(replica, progress)

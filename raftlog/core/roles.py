@@ -127,13 +127,13 @@ class Follower:
     incoming: Incoming | None = None
     paused: bool = False
     """This is true while the follower waits for a disk read, which it needs to advance its commit
-    index (`paused_commit`) or to truncate its log (`paused_append`)."""
+    index or to truncate its log."""
     paused_commit: int = 0
     """The follower will advance its commit index to this value, once the entry's end offset (the
     new high watermark) has been read from the disk."""
     paused_append: AppendRequest | None = None
-    """This append from the leader truncates the log, and is retried once the engine has read what
-    the truncation needs."""
+    """This append from the leader truncates the follower's log, and is retried once the data that
+    the truncation needs has been read from the disk."""
 
 
 @dataclass(slots=True)
@@ -197,19 +197,21 @@ class RaftLeader:
     check_us: int
     """At this time the leader checks that it still hears a quorum, and steps down if not."""
     silent_us: int | None = None
-    """This keeps the heartbeat deadline for unresponsive followers while `heartbeat_us` is reset to
-    None. Otherwise a series of writes, each of which resets it, would postpone their heartbeat for
-    ever."""
+    """The next heartbeat to unresponsive followers is due at this time. It is saved here because
+    each write to an idle leader clears the general heartbeat deadline (`heartbeat_us`), so that a
+    series of writes would postpone that heartbeat for ever."""
     send_due: bool = True
-    """This is true if the next Ready should check for appends to send."""
+    """This is true if the leader may have appends to send, and should look for them when it next
+    builds its output (`Ready`)."""
     reads: ReadRounds = field(default_factory=ReadRounds)
     transfer: TransferInProgress | None = None
     departing: list[ReplicaId] = field(default_factory=list)
-    """These members are removed, but stay in `peers` until they learn of their removal."""
+    """These replicas were removed from the Raft group, but the leader keeps replicating to them
+    until they learn of their removal."""
     lease_until_us: int = 0
     """No other replica can lead before this time, so reads need no quorum. It is 0 without a lease:
     see `raftlog.core.reads`."""
     lease_void: bool = False
-    """This is true once the leader has sent TimeoutNow in this term, and means that it may no
-    longer serve reads from a lease. Voters grant the target's campaign at once, even during the
-    lease."""
+    """This is true once the leader has sent TimeoutNow to transfer its leadership in this term. It
+    may then no longer serve reads from a lease, because voters may elect the chosen successor at
+    once, even during the lease."""

@@ -47,7 +47,8 @@ def ask_again(replica: RaftReplica, leader: RaftLeader) -> None:
 
 
 def send(replica: RaftReplica, progress: Progress, chunk: SnapshotChunk) -> None:
-    """Send the snapshot chunk that the engine has read, unless the follower no longer needs it."""
+    """Send a follower the snapshot `chunk` that was read from the disk for it, unless it no longer
+    needs that chunk."""
     index = chunk.meta.position.index
     expected = index == progress.snapshot_index and chunk.cursor == progress.snapshot_cursor
     newer = index > progress.snapshot_index and chunk.cursor == 0
@@ -81,8 +82,8 @@ def on_reply(
 
 
 def ask(replica: RaftReplica, progress: Progress) -> None:
-    """Request from the engine the snapshot chunk that the follower expects next, unless the
-    throttle for learners forbids it now."""
+    """Request a disk read of the snapshot chunk that the follower expects next, unless the follower
+    is a learner whose replication throttle forbids that now."""
     limit = replica.limit_to(progress.replica)
     if limit is not None and not limit.allows(replica.now_us, progress):
         progress.asked_us = 0  # ask at the next heartbeat
@@ -98,8 +99,8 @@ def ask(replica: RaftReplica, progress: Progress) -> None:
 def on_chunk(
     replica: RaftReplica, state: Follower, sender: ReplicaId, chunk: SnapshotChunk
 ) -> None:
-    """Hand a chunk of the leader's snapshot to the engine, unless the chunk is out of order or this
-    log already has the snapshot's position."""
+    """Accept a chunk of the leader's snapshot for storing, unless the chunk is out of order or this
+    follower's log already contains the snapshot's last entry."""
     position = chunk.meta.position
     log = replica.log
     if replica.installing is not None or replica.install is not None:
@@ -137,8 +138,8 @@ def _not_needed(replica: RaftReplica, state: Follower, sender: ReplicaId, index:
 
 
 def stored(replica: RaftReplica, install: SnapshotInstall) -> None:
-    """Reply to the leader now that the engine has stored a snapshot chunk. After the last chunk,
-    first restart the log at the snapshot's position."""
+    """Reply to the leader now that a chunk of its snapshot is stored on this follower. After the
+    last chunk, first reset the log to an empty one that starts after the snapshot."""
     if install.done:
         _installed(replica, install.meta)
     _reply(replica, install)

@@ -36,8 +36,8 @@ class ReplicationThrottle:
         """This is the size of the last message divided by the rate limit: the time for which it
         blocks further messages."""
         self._waiting: dict[Hashable, int] = {}
-        """This is the queue of callers that the throttle has refused, in the order of their first
-        refusals. It maps each to the time when it last asked."""
+        """This maps each learner whose replication the throttle is delaying to the time when it
+        last asked to continue. The learners are in the order in which they were first refused."""
 
     def limit(self, bytes_per_s: int) -> None:
         """Change the rate limit. If it differs from the old one, the bytes already sent no longer
@@ -65,8 +65,8 @@ class ReplicationThrottle:
         return False
 
     def _before(self, now_us: int, who: Hashable) -> int:
-        """Count the callers that are queued ahead of `who`, and drop those that have stopped
-        asking."""
+        """Count the callers that wait for this throttle ahead of `who`, and forget those that have
+        not asked to send for a while."""
         count = 0
         for each, asked_us in list(self._waiting.items()):
             if each == who:

@@ -9,8 +9,8 @@ from raftlog.errors import Misconfigured
 
 
 class Randrange(Protocol):
-    """The core draws its election timeouts from this interface, which a seeded `random.Random`
-    implements."""
+    """A replica draws its random election timeouts from this interface, which a seeded
+    `random.Random` implements."""
 
     def randrange(self, start: int, stop: int, /) -> int:
         """Return a random integer from `start` up to, but not including, `stop`."""

@@ -43,7 +43,9 @@ class Campaigns:
         reaches_majority: Callable[[Group], bool],
         timing: Timing,
     ) -> None:
-        """`begin(group, now_us)` starts the campaign of a queued group, if it is still needed."""
+        """`begin(group, now_us)` is called when a group that had to wait, because too many
+        elections were running, gets its turn. It starts that group's election, if one is still
+        needed."""
         self._begin = begin
         self._reaches_majority = reaches_majority
         self._quick_us = (timing.election_min_us + timing.election_max_us) // 2
@@ -58,8 +60,8 @@ class Campaigns:
         """This maps the id of each group that waits for permission to start an election to its
         priority and the group. Lower numbers go first."""
         self._order: list[tuple[int, int, int]] = []
-        """This heap of (rank, arrival, group id) orders the queue. Entries of groups that no longer
-        wait are skipped."""
+        """This heap orders the groups that wait for permission to start an election. Each item is
+        (priority, arrival number, group id); items of groups that no longer wait are skipped."""
         self._arrivals = 0
         self._hopeless: set[int] = set()
         self._cut_off: dict[int, Group] = {}

@@ -35,8 +35,9 @@ Job = Callable[[], None]
 
 
 class _Capture(NamedTuple):
-    """This records where a log ended, and how often it had been truncated, when its sync job was
-    made."""
+    """This records where a Raft group's log ended, and how often it had been truncated, when a sync
+    of its files was requested. It becomes a checkpoint if the log is not truncated again before
+    that sync ends."""
 
     group: Group
     checkpoint: Checkpoint

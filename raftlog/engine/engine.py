@@ -111,8 +111,9 @@ class Engine:
         self._failure: BaseException | None = None
         self._dirty: list[Group] = []
         self._heard: list[Group] = []
-        """These groups have had an event, so their `when_heard` callbacks run at the end of the
-        current flush."""
+        """These Raft groups have just had an event, such as a reply or a commit. The callbacks
+        that wait for that (`Group.when_heard`) run after the groups' output has been written and
+        sent."""
         self._scheduled = False
         self._durable_callbacks: list[Callable[[], None]] = []
         self._turns = self._passes = self._in = self._unknown = 0
@@ -234,8 +235,9 @@ class Engine:
             group.mark_dirty()
 
     def has_caught_up(self) -> bool:
-        """Return whether all groups may vote again, after `catch_up_before_voting` has made them
-        stop until they have caught up with a new leader."""
+        """Return whether all Raft groups on this node may vote. The result is False from a call of
+        `catch_up_before_voting`, made when a second process has run on a copy of this node's disk,
+        until each group has caught up with a new leader."""
         if self._is_catching_up:
             self._is_catching_up = any(each.node.is_catching_up for each in self.groups.values())
         return not self._is_catching_up
@@ -296,7 +298,8 @@ class Engine:
         self.request_flush()
 
     def checkpoint(self, group: Group) -> None:
-        """Sync a group's own files soon, without waiting for the WAL to recycle a segment."""
+        """Sync the Raft group's log files soon, and record in the write-ahead log how far they are
+        durable, instead of waiting until the write-ahead log recycles a segment."""
         self.after_durable(partial(self.checkpoints.request, group))
 
     def _checkpoint(self, groups: list[Group], done: Callable[[], None]) -> None:
@@ -425,7 +428,8 @@ class Engine:
         group.mark_dirty()
 
     def request_flush(self) -> None:
-        """Schedule `flush` for the end of this iteration of the event loop."""
+        """Schedule `flush`, which writes and sends the pending output of all Raft groups, for the
+        end of this iteration of the event loop."""
         if not self._scheduled and not self._failed:
             self._scheduled = True
             self.reactor.call_soon(self._flush_soon)
@@ -481,8 +485,9 @@ class Engine:
             self.request_flush()
 
     def _take_readies(self) -> tuple[list[Decided], list[Decided]]:
-        """Take the Readies of all changed groups, and queue their messages. Return all Readies, and
-        those of them that have something to write."""
+        """Collect the pending output (a `Ready`) of each Raft group that has had an event, and
+        queue its messages. Return all that output, and separately the part that has something to
+        write."""
         dirty, self._dirty = self._dirty, []
         decided: list[Decided] = []
         storing: list[Decided] = []
@@ -618,11 +623,11 @@ class Engine:
         self.flush()
 
     def _durable_in_pause(self, group: Group, number: int) -> None:
-        """Handle the news that Ready `number` is durable in the write-ahead log, for a group whose
-        own files are being truncated or replaced.
+        """Handle the news that the batch of Raft output `number` is durable in the write-ahead log,
+        for a group whose log files are being truncated or replaced.
 
-        The Raft core is told only once those files have that Ready too, because it then drops the
-        entries from memory.
+        The group's Raft core is told only once those files have that batch too, because it then
+        drops the entries from memory.
         """
         pause = group.pause
         pause.durable = number
@@ -634,9 +639,9 @@ class Engine:
             self._stored(group, number)
 
     def _stored(self, group: Group, number: int) -> None:
-        """Tell the group's Raft core that Ready `number` is durable. If the group had stopped
-        applying entries because this Ready or an earlier one truncated or replaced its files, it
-        resumes."""
+        """Tell the group's Raft core that its batch of output (`Ready`) with this `number` is
+        durable. If the group had stopped applying entries because this batch or an earlier one
+        truncated or replaced its log files, it resumes."""
         if self._guard(group, group.node.stored, number):
             pause = group.pause
             if not pause.is_running and pause.number <= number:

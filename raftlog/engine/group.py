@@ -35,7 +35,8 @@ class SnapshotSink(Protocol):
     creates it."""
 
     def write(self, cursor: int, data: bytes) -> object:
-        """Store `data` at byte `cursor` of the stream, which is where the last write ended."""
+        """Store `data` at byte `cursor` of the snapshot being received, which is where the last
+        write ended."""
 
     def install(self) -> None:
         """Durably replace the group's log and state by what was received, atomically."""
@@ -43,12 +44,14 @@ class SnapshotSink(Protocol):
 
 @runtime_checkable
 class BackgroundSink(SnapshotSink, Protocol):
-    """This kind of SnapshotSink never waits for the disk on the event loop. The `sync_job` of the
-    group's log also syncs what it has written."""
+    """This interface stores a snapshot that a follower receives, like `SnapshotSink`, but never
+    waits for the disk on the event loop. The next sync of the group's log (its `sync_job`) also
+    covers what was written here."""
 
     def install_job(self) -> Callable[[], None]:
-        """Return a background job that durably replaces the log's files. After it has run,
-        `install` only updates the state in memory."""
+        """Return a function, to be run on a background thread, that durably replaces the log's
+        files by the received snapshot. After it has run, `install` only updates the state in
+        memory."""
 
 
 class Application(Protocol):
@@ -141,22 +144,24 @@ class Group:
         self.app = app
         self.commit = node.commit
         self.closed = False
-        """This is true once the replica is removed or offline, and has no more events."""
+        """This is true once this node's replica of the Raft group was removed or taken offline, and
+        so handles no more messages or timers."""
         self.dirty = False
         self.truncations = 0
         self.written_us = NEVER_US
         """The group last appended records at this time. Recently written groups get to campaign
         first."""
         self.campaigns_first = False
-        """This is true from a call of `campaign` until that campaign begins."""
+        """This is true while this replica is chosen to start an election ahead of the other voters
+        (see `campaign`), and that election has not begun yet."""
         self.appended = -1
-        """This is the number of the last Ready whose entries were appended to the group's files
-        early, so that the write-ahead log could point to them there. The engine must not append
-        those entries again."""
+        """This is the number of the last batch of Raft output (`Ready`) whose entries were appended
+        to the group's log files early, so that the write-ahead log could point to them there
+        instead of copying them. Those entries must not be appended again."""
         self.backlog_bytes = 0
-        """This estimates the unsynced bytes in the group's own file. They add to the cost of
-        syncing that file instead of copying a large append into the write-ahead log; see
-        `raftlog.engine.references`."""
+        """This estimates the unsynced bytes in this Raft group's log file. A large append can skip
+        the copy in the write-ahead log only if that file is synced, and these bytes make that sync
+        more expensive; see `raftlog.engine.references`."""
         self.before_write: Callable[[Sequence[Entry]], None] | None = None
         """This hook is called with new entries before any file has them."""
         self.checkpoint_requested = False
@@ -175,7 +180,8 @@ class Group:
         """This holds the callbacks of the linearizable reads that wait for the Raft core's answer,
         keyed by the id (context) under which the core got them."""
         self.listeners: list[Callable[[], None]] = []
-        """These callbacks of `when_heard` run at the group's next event."""
+        """These callbacks, registered with `when_heard`, run once at the Raft group's next event,
+        such as a follower's reply, a commit or a new leader."""
         self.sink: tuple[SnapshotMeta, SnapshotSink] | None = None
         self.offline = ""
         """This is the reason why the replica is out of service, or empty while it is in service."""
@@ -192,15 +198,15 @@ class Group:
 
     @property
     def installing(self) -> int:
-        """While the group's files are being truncated or replaced by a snapshot, return the number
-        of the Ready that ordered this. Otherwise return 0."""
+        """While the group's log files are being truncated or replaced by a snapshot, return the
+        number of the batch of Raft output (`Ready`) that ordered this. Otherwise return 0."""
         return self.pause.number
 
     @property
     def replacing(self) -> int:
-        """While a background job replaces the group's files by a snapshot, return the number of
-        the Ready that the Raft core will be told is durable when the job has ended. Otherwise
-        return 0."""
+        """Return 0 unless a background thread is replacing the group's log files by a snapshot. In
+        that case, return the number of the newest batch of Raft output (`Ready`) that will count as
+        durable when that thread has finished."""
         pause = self.pause
         return max(pause.number, pause.durable) if pause.state is PauseState.REPLACING else 0
 
@@ -274,7 +280,8 @@ class Group:
         self.mark_dirty()
 
     def campaign(self, now_us: int) -> None:
-        """Treat the leader as lost and campaign at once. Only followers do that."""
+        """Make this replica treat its leader as lost, and start an election at once. This has an
+        effect only on a follower."""
         self.node.leader_lost(now_us, first=True)
         self.campaigns_first = True
         self.mark_dirty()
@@ -321,7 +328,8 @@ class Group:
         self.node.read(context, now_us)
 
     def resolve_reads(self, context: int, outcome: Outcome) -> None:
-        """Report `outcome` to all reads that the Raft core knows under `context`."""
+        """Report `outcome` to all linearizable reads that were handed to Raft together under the id
+        `context`."""
         for on_done in self.reads.pop(context, ()):
             on_done(outcome)
 
@@ -336,7 +344,8 @@ class Group:
         self._take_offline(self, reason)
 
     def resolve_committed(self) -> None:
-        """Report DONE to the pending proposals whose entries are now committed."""
+        """Call the callbacks of the pending proposals whose entries are now committed, with
+        `Outcome.DONE`."""
         count = 0
         for index, _ in self.waiters:
             if index > self.commit:
@@ -349,7 +358,8 @@ class Group:
                 on_done(Outcome.DONE)
 
     def abandon_waiters(self) -> None:
-        """Report UNKNOWN to all pending proposals, because this replica no longer leads."""
+        """Tell the callbacks of all pending proposals that their outcome is unknown, because this
+        replica no longer leads."""
         waiters, self.waiters = self.waiters, []
         for _, on_done in waiters:
             on_done(Outcome.UNKNOWN)

@@ -96,8 +96,9 @@ class OfflineGroups:
         self._after_durable(_nothing)
 
     def forget(self, group_id: int) -> None:
-        """Forget an offline group that was removed, and delete its saved entries once the removal
-        is durable."""
+        """Forget an offline group that was removed. Once the removal is durable, also delete the
+        entries that were copied out of the write-ahead log in case the group returned to
+        service."""
         if self._reach.offline.pop(group_id, None) is not None:
             self._links.tell_offline()
             self._after_durable(partial(self._remove_entries, group_id))
@@ -119,8 +120,8 @@ class OfflineGroups:
             self._links.send_message(group.id, successor, TimeoutNow(group.node.term))
 
     def _keep(self, group: Group) -> None:
-        """Sync an offline group's files as they are, and close them. The background thread does
-        this before any later recycling of the write-ahead log."""
+        """Sync an offline group's log files as they are, and close them. The sync runs on the
+        background thread, ahead of any later recycling of the write-ahead log's segments."""
         try:
             job = group.log.sync_job()
         except CorruptLog:
@@ -137,5 +138,5 @@ class OfflineGroups:
 
 
 def _nothing() -> None:
-    """Do nothing. The engine starts a group commit whenever a callback waits in `after_durable`, so
-    passing this one gets the pending records written."""
+    """Do nothing. This is passed as a callback to `Engine.after_durable`, because any callback that
+    waits there forces the write-ahead log to write and sync its pending records."""

@@ -61,9 +61,9 @@ class GroupKeeper(Protocol):
 
 @runtime_checkable
 class ReferringKeeper(GroupKeeper, Protocol):
-    """A `GroupKeeper` implements this extension if the write-ahead log may only point to payloads
-    in its groups' own files (`ReferableLog`), instead of holding copies. Recovery may then find
-    that a payload is lost."""
+    """An object that opens Raft groups at startup (`GroupKeeper`) also implements this interface if
+    the write-ahead log may hold mere pointers to payloads in those groups' log files, instead of
+    copies. Crash recovery may then find that a payload is lost."""
 
     def lost(self, group: int, reason: str) -> None:
         """Take `group` offline, because durable entries of its opened log cannot be replayed."""
@@ -71,12 +71,13 @@ class ReferringKeeper(GroupKeeper, Protocol):
 
 @runtime_checkable
 class ReturningKeeper(GroupKeeper, Protocol):
-    """A `GroupKeeper` implements this extension if replicas that it had taken offline may return to
-    service at startup, once their logs prove complete. See `raftlog.engine.returning`."""
+    """An object that opens Raft groups at startup (`GroupKeeper`) also implements this interface if
+    replicas that were taken offline may return to service, once their logs prove complete. See
+    `raftlog.engine.returning`."""
 
     def reopener(self, known: Known) -> Reopener:
-        """Return the object with which recovery opens these groups' logs on trial, to check whether
-        they are complete. This is called before `open`."""
+        """Return an object that opens the logs of the groups in `known` without changing them, so
+        that crash recovery can check whether they are complete. This is called before `open`."""
 
 
 def open_groups(engine: Engine, recovered: Recovered, *keepers: GroupKeeper) -> None:
@@ -206,8 +207,8 @@ class StateMachines:
                 check_readable(self._fs, self._directory(group))
 
     def open_logs(self, known: Known) -> None:
-        """Open the existing logs ahead of `open`. This is the blocking part, and may run on any
-        thread."""
+        """Open the existing logs of the state machines in advance, so that `open` need not do it.
+        The call blocks on the disk, and may run on any thread."""
         for group in self._machines:
             if group in known and not known[group].offline:
                 try:
@@ -227,8 +228,8 @@ class StateMachines:
                 self._logs.pop(group).close()
 
     def close(self) -> None:
-        """Close the logs that `open_logs` has opened. Call this only if no engine has started their
-        groups."""
+        """Close the state machines' logs that were opened in advance by `open_logs`. Call this only
+        if their Raft groups were never started."""
         for log in self._logs.values():
             log.close()
 

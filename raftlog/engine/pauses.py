@@ -80,7 +80,8 @@ IMPOSSIBLE: Final[dict[tuple[PauseState, PauseEvent], str]] = {
 
 
 def diagram() -> str:
-    """Return the table of pause states as a Mermaid state diagram."""
+    """Return a Mermaid state diagram of the steps that a Raft group goes through while its log
+    files are truncated or replaced by a snapshot."""
     lines = ["stateDiagram-v2", "    [*] --> RUNNING"]
     for (state, event), after in TRANSITIONS.items():
         lines.append(f"    {state.name} --> {after.name}: {event.name}")
@@ -101,25 +102,27 @@ class GroupPause:
         """This is true while writes to the group's files are queued behind a truncation, which
         waits for the write-ahead log's sync or for a read from the disk."""
         self.number = 0
-        """This is the number of the newest Ready that truncates the group's files or replaces them
-        by a snapshot, or 0 if none is in progress. The group applies no entries until the Raft core
-        knows that this Ready is durable."""
+        """This is the number of the newest batch of Raft output (`Ready`) that truncates the
+        group's log files or replaces them by a snapshot, or 0 if none is in progress. The group
+        applies no entries until that batch is reported as durable."""
         self.durable = 0
-        """This is the number of the newest Ready that has become durable in the write-ahead log
-        while the group's own files were being truncated or replaced."""
+        """This is the number of the newest batch of Raft output (`Ready`) that has become durable
+        in the write-ahead log while the group's log files were being truncated or replaced."""
         self.queue: list[tuple[Ready, bool]] = []
-        """These Readies wait to be written to the group's files. The flag is true for one that
-        truncates the files, and may do so only once it is durable in the write-ahead log."""
+        """These batches of Raft output wait to be written to the group's log files. Each is paired
+        with True if it truncates the files, which it may do only once it is durable in the
+        write-ahead log."""
 
     def begin(self, event: PauseEvent, number: int) -> None:
-        """Record that Ready `number` truncates the group's files or replaces them by a snapshot.
-        The group applies no entries until that is finished."""
+        """Record that the batch of Raft output (`Ready`) with this `number` truncates the group's
+        log files or replaces them by a snapshot. The group applies no entries until that is
+        finished."""
         self.change(event)
         self.number = number
 
     def change(self, event: PauseEvent) -> None:
-        """Move to the state that follows `event`. Raises AssertionError if `TRANSITIONS` does not
-        allow the event now."""
+        """Advance the truncation or replacement of the group's log files to the state that follows
+        `event`. Raises AssertionError if the table `TRANSITIONS` does not allow the event now."""
         state = TRANSITIONS.get((self.state, event))
         if state is None:
             why = IMPOSSIBLE[self.state, event]

@@ -24,7 +24,8 @@ class NodeStatus(NamedTuple):
     refuses_clients: bool
     """The node's disk is too full for clients' writes."""
     refuses_leaders: bool
-    """The node's disk is too full even for entries from other leaders."""
+    """This is true if the node's disk is so full that its followers refuse entries from their
+    leaders, not only writes from clients."""
 
 
 WELL: Final = NodeStatus(False, False, False, False)
@@ -40,8 +41,9 @@ class PeerReachability:
         self.offline: dict[int, str] = {}
         """This maps each group that is out of service on this node to the reason."""
         self.version = 0
-        """This counter rises whenever a group's membership or a result of `serves`, `hears` or
-        `status` changes, so callers can cache by it."""
+        """This counter rises whenever a group's membership changes, or a peer's reachability,
+        offline groups or announced status. Callers can cache results for as long as it stays the
+        same."""
         self.drains: Callable[[int], bool] = lambda node: False
         """This hook tells whether a node is draining, which means that it must not become a
         leader."""
@@ -52,9 +54,9 @@ class PeerReachability:
         """These groups are led here, but have sent TimeoutNow, so another replica may take over at
         any moment."""
         self.unheard_max = int(SILENCE_ELECTIONS * timing.election_max_us / timing.heartbeat_us)
-        """A peer counts as silent after more than this many heartbeats without a frame from it. All
-        input is read between two heartbeats, so a process that was itself late or stopped does not
-        blame its peers."""
+        """A peer counts as silent once this node has sent it more than this many heartbeats without
+        receiving a frame. Heartbeats are counted instead of time, so that a node that was itself
+        stalled does not blame its peers: it reads all pending input between two heartbeats."""
         self.alone_after_us = timing.election_min_us - timing.heartbeat_us
         """A peer that has not answered for this long may have voted for another leader.
 

@@ -50,11 +50,12 @@ class References:
         self._direct: dict[type, bool] = {}
 
     def stage(self, group: Group, ready: Ready) -> None:
-        """Add a Ready's entries to the write-ahead log's next group commit.
+        """Add the new entries in `ready`, a batch of the group's Raft output, to the write-ahead
+        log's next group commit.
 
-        If that log is only to point to their payloads instead of copying them, they are first
-        appended to the group's own log. `group.appended` then keeps the engine from appending them
-        again.
+        If the write-ahead log is only to point to their payloads instead of copying them, they are
+        first appended to the group's log files. `group.appended` records that, so that they are not
+        appended again.
         """
         entries, end = ready.entries, None
         if self.min_bytes and self._pays(group, ready):

@@ -59,7 +59,8 @@ class Reopener(Protocol):
 
     @property
     def fs(self) -> FileSystem:
-        """Return the file system of the real data directory."""
+        """Return the file system of the node's data directory itself, as opposed to an overlay that
+        absorbs writes."""
 
     def path(self, group: int, known: RecoveredGroup) -> str:
         """Return the directory of the group's log. Raises CorruptLog if the log must not be
@@ -83,8 +84,8 @@ def is_final(reason: str) -> bool:
 
 def retired_by(who: str) -> OfflineReason:
     """Return the reason to record for a replica that must stay offline, because a forced recovery
-    (`quorate cluster recover`) has restarted its group without it. `who` is the subject of the
-    message: the group or node that has continued."""
+    (`quorate cluster recover`) has restarted its group without it. The text begins with `who`,
+    which names the group or node that has continued."""
     return OfflineReason(f"{who} {RETIRED}", OfflineCause.RETIRED)
 
 
@@ -227,7 +228,7 @@ def _check_uncut(fs: FileSystem, opened: FileSystem, path: str, reason: str) -> 
     """Raise CorruptLog if a replica that an earlier release took offline may have lost entries at
     the end of its files. Those releases did not record the log's last index.
 
-    `fs` shows the files as they are, and `opened` shows them after a trial opening of the log,
+    `fs` shows the files as they are. `opened` is an overlay of it in which the log has been opened,
     which truncates a torn end.
     """
     if cause_of(reason) is OfflineCause.CUT_BY_REPLAY:

@@ -19,8 +19,8 @@ from raftlog.wal.wal import Wal
 
 SNAPSHOT_CHUNK_BYTES = threshold(256 * 1024, tiny=(300,))
 SPOOLED_BYTES = threshold(1024 * 1024, tiny=(600,))
-"""Received snapshot chunks are collected until they reach this size, and then written in one
-job."""
+"""Received snapshot chunks are buffered until they reach this size in bytes, and then written
+together on a background thread."""
 WAITING_BYTES_MAX = 8 * 1024 * 1024
 """No further snapshot chunks are accepted while this many bytes wait for the disk."""
 
@@ -86,10 +86,11 @@ class SnapshotTransfer:
         return type(sink) is SpooledSnapshot and sink.must_wait(chunk)
 
     def take_chunk(self, group: Group, chunk: SnapshotInstall, number: int) -> None:
-        """Store a chunk of the leader's snapshot, from Ready `number`; the last one installs it.
+        """Store a chunk of the leader's snapshot, which came in the batch of Raft output (`Ready`)
+        `number`. The last chunk installs the snapshot.
 
-        Raises CorruptLog if the snapshot cannot be used: the core already relies on the new log, so
-        this copy of the group cannot continue.
+        Raises CorruptLog if the snapshot cannot be used: the Raft core already relies on the new
+        log, so this replica cannot continue.
         """
         try:
             self._take(group, chunk, number)
@@ -159,9 +160,10 @@ class SnapshotTransfer:
 
 
 class SpooledSnapshot:
-    """Writes a received snapshot to a file on the background thread. It implements `SnapshotSink`.
+    """Writes a snapshot that a follower receives to a file, on a background thread. It implements
+    `SnapshotSink`.
 
-    Only the end of the snapshot is written on the loop, when no job is running.
+    Only the end of the snapshot is written on the event loop, when no background write is running.
     """
 
     def __init__(
@@ -172,8 +174,9 @@ class SpooledSnapshot:
         on_corrupt: Callable[[str], None],
         before_write: Callable[[bytes], None],
     ) -> None:
-        """`install` replaces the log and the state by the finished file. `before_write` is called
-        with the first chunk before it is written."""
+        """`install(writer)` replaces the Raft log and the state machine's state by the completely
+        received snapshot file. `before_write` is called with the snapshot's first chunk before it
+        is written."""
         self._before_write = before_write
         self.received_bytes = 0
         self._reactor = reactor
@@ -226,7 +229,8 @@ class SpooledSnapshot:
             self.spool()
 
     def install(self) -> None:
-        """Durably replace the log and the state."""
+        """Durably replace the Raft log and the state machine's state by the snapshot that was
+        received."""
         assert not self._writing
         self._writer.write(self._chunks, last=True)
         self._install(self._writer)

@@ -75,8 +75,8 @@ class _PendingSnapshot:
     def __init__(self, writer: SnapshotWriter) -> None:
         self.writer = writer
         self.parts: Iterator[bytes] | None = None
-        """This iterator yields the parts that remain to be collected. It is None once all are
-        collected."""
+        """This iterator yields the pieces of the state machine's serialized state that have not
+        been added to the snapshot yet. It is None once all have been."""
         self.batch: list[bytes] = []
         self.batch_bytes = self.collected_bytes = 0
         self.writing = False
@@ -96,7 +96,8 @@ class SnapshotScheduler:
         max_entries: int,
         max_bytes: int,
     ) -> None:
-        """`save` works like `state_machine.StateMachine.snapshot`. Call `adopt`, then `start`.
+        """`save()` returns the state machine's serialized state, whole or in parts. After
+        construction, call `adopt` with the Raft log, and then `start`.
 
         A snapshot is due after `max_entries` entries or `max_bytes` bytes of payloads.
         """
@@ -317,14 +318,16 @@ class BufferedSnapshot:
     """Buffers a received snapshot in memory until it is complete. It implements `SnapshotSink`."""
 
     def __init__(self, meta: SnapshotMeta, install: Callable[[SnapshotMeta, bytes], None]) -> None:
-        """`install` must durably replace the state and the log, and raise ValueError for bytes that
-        it cannot read."""
+        """`install(meta, data)` is called with the complete snapshot. It must durably replace
+        the state machine's state and its Raft log, and raise ValueError for bytes that it cannot
+        read."""
         self._meta = meta
         self._install = install
         self._data = bytearray()
 
     def write(self, cursor: int, data: bytes) -> None:
-        """Append `data`. A repeated chunk overwrites the same bytes; a gap raises ValueError."""
+        """Add the chunk `data` to the snapshot being received, at byte `cursor`. A repeated chunk
+        overwrites the same bytes. Raises ValueError for a gap, or if the snapshot is too large."""
         if cursor + len(data) > SNAPSHOT_BYTES_MAX:
             raise ValueError(f"the snapshot is larger than the limit of {SNAPSHOT_BYTES_MAX} bytes")
         if cursor > len(self._data):

@@ -112,7 +112,8 @@ class MachineReplica(AppliedLog, Generic[R]):
         state machines load the whole snapshot before it is written."""
         self.offline_reason = ""
         self.log: SegmentLog
-        """The replica's log is available once `adopt` has been called."""
+        """This is the replica's Raft log on the disk. The attribute exists only once `adopt` has
+        been called."""
         self._takes_position = former_names.takes_position(machine, machine.apply)
         self._group: Group | None = None
         self._command_bytes_max = command_bytes_max
@@ -128,19 +129,21 @@ class MachineReplica(AppliedLog, Generic[R]):
         if isinstance(machine, StepwiseMachine):
             self._stepper = Stepper(machine, self._snapshots, self._execute, self._reached)
         self._reported = self.state
-        """This is the role, term and leader that the engine reported last. The public `state`
-        differs from it while a new leader has not yet applied all committed entries."""
+        """This is the latest role, term and leader according to Raft. The public attribute `state`
+        lags behind it while a new leader has not yet applied all committed entries."""
         self._adopted = False
 
     def adopt(self, log: SegmentLog) -> None:
-        """Restore the snapshot of `log`; later entries are applied as the commit index rises."""
+        """Use `log` as this replica's Raft log, and restore the state machine from its snapshot.
+        Later entries are applied as the commit index rises."""
         if not (self._adopted and self.log is log):
             for _ in self.adopt_in_steps(log):
                 pass
 
     def adopt_in_steps(self, log: SegmentLog) -> Iterator[None]:
-        """Restore the snapshot of `log` like `adopt`, but yield between steps. A later `adopt` of
-        the same log does nothing."""
+        """Use `log` as this replica's Raft log, and restore the state machine from its snapshot,
+        yielding between short steps so that other work can run. A later `adopt` of the same log
+        does nothing."""
         self.log = log
         self._snapshots.adopt(log)
         self.applied = log.snapshot().position.index
@@ -151,7 +154,7 @@ class MachineReplica(AppliedLog, Generic[R]):
         self._adopted = True
 
     def start(self, engine: Engine, group_id: int, hard_state: HardState) -> None:
-        """Add the group to the engine, which starts it."""
+        """Start this replica, by adding it to `engine` as the Raft group `group_id`."""
         timing = engine.timing
         timing = timing._replace(eager_commit=timing.eager_commit or self._eager_commit)
         self._group = engine.add_group(group_id, self.log, self, hard_state, timing)
@@ -233,8 +236,9 @@ class MachineReplica(AppliedLog, Generic[R]):
 
     @property
     def busy(self) -> bool:
-        """Return whether a `StepwiseMachine` is in the middle of an entry or a snapshot.
-        `when_applied` waits until that work is finished."""
+        """Return whether the state machine is in the middle of applying an entry or loading a
+        snapshot, which only one that works in steps (`StepwiseMachine`) can be. `when_applied`
+        waits until that work is finished."""
         return self._stepper is not None and self._stepper.working > 0
 
     def when_applied(self, index: int, callback: Callable[[], None]) -> Callable[[], None]:
@@ -292,8 +296,8 @@ class MachineReplica(AppliedLog, Generic[R]):
         self._snapshots.update(index)
 
     def leadership(self, state: SoftState) -> None:
-        """Record a change of role, term or leader. A new leader is not reported as `confirmed`
-        before it has applied all committed entries."""
+        """Record a change of role, term or leader. A new leader is reported as ready to serve
+        (`confirmed`) only once it has applied all committed entries."""
         self._reported = state
         leads = self._stepper is not None and state.role is Role.LEADER and state.confirmed
         if leads and self.applied < self.group.commit:
@@ -333,8 +337,9 @@ class MachineReplica(AppliedLog, Generic[R]):
         self._snapshots.free_bytes_min = size
 
     def hasten_snapshot(self, index: int) -> bool:
-        """Work towards a snapshot that includes the applied entry `index`, so that a restart finds
-        its effect even without a majority. Call this repeatedly until it returns True."""
+        """Take an early snapshot that includes the applied entry `index`, so that after a restart
+        the state has that entry's effect even if no majority is reachable. The snapshot is written
+        in the background: call this repeatedly until it returns True."""
         return not self.busy and self._snapshots.hasten(min(index, self.applied), self.applied)
 
     def read_snapshot(self, cursor: int, max_bytes: int) -> tuple[SnapshotMeta, bytes, bool]:
@@ -343,8 +348,9 @@ class MachineReplica(AppliedLog, Generic[R]):
         return self._snapshots.read(cursor, max_bytes)
 
     def receive_snapshot(self, meta: SnapshotMeta) -> SnapshotSink:
-        """Return a sink for a snapshot from the leader: a file for a `StepwiseMachine`, and
-        otherwise a buffer in memory."""
+        """Return the object that stores an incoming snapshot from the leader. It writes to a file
+        if the state machine loads snapshots in steps (`StepwiseMachine`), and otherwise to a buffer
+        in memory."""
         if self._stepper is None:
             return BufferedSnapshot(meta, self.install)
         writer, offline = self.log.snapshot_writer(meta, received=True), self.group.take_offline

@@ -9,8 +9,8 @@ from raftlog.histogram import HistogramCounts
 
 @dataclass(frozen=True, slots=True)
 class EngineStatistics:
-    """This is a sample of an engine's counters, which run from its start, and of its current
-    sizes."""
+    """This holds the metrics of all Raft groups on one node at one moment: counters since the
+    start, and current sizes."""
 
     groups: int
     offline: int

@@ -22,8 +22,9 @@ from raftlog.types import Entry
 
 SLICE_US: Final = 8_000
 SLICE_STEPS = threshold(16, tiny=(1,))
-"""Applying entries yields to the event loop after this many steps, even if `SLICE_US` has not
-passed. Otherwise it would never yield in simulations, whose clock stands still."""
+"""A state machine that applies entries in short steps yields to the event loop after this many
+steps, even if its time slice (`SLICE_US`) is not used up. Otherwise it would never yield in
+simulations, whose clock stands still."""
 READ_BYTES = threshold(256 * 1024, tiny=(512,))
 CHUNKS_AHEAD = threshold(8, tiny=(1,))
 """While a snapshot is being loaded, this many of its chunks are read ahead, because the state
@@ -50,7 +51,8 @@ class StepwiseMachine(Protocol):
 
 
 class Stepper:
-    """Feeds committed entries and snapshots to one `StepwiseMachine`, a time slice at a time."""
+    """Feeds committed entries and snapshots to one state machine that works in short steps
+    (`StepwiseMachine`), and yields to the event loop after each time slice."""
 
     def __init__(
         self,
@@ -63,8 +65,8 @@ class Stepper:
         called with the last applied index, but only at moments when no entry or snapshot is half
         done."""
         self.working = 0
-        """This is the index of the entry or snapshot that the machine has not finished, or 0 if
-        there is none."""
+        """This is the index of the entry or snapshot that the state machine has begun to apply and
+        not finished, or 0 if there is none."""
         self._machine = machine
         machine.in_steps = True
         self._snapshots = snapshots

@@ -14,8 +14,8 @@ from raftlog.types import Role
 
 
 class TickSchedule:
-    """Calls `tick` for each group whose Raft deadline has passed, within the limit on simultaneous
-    campaigns."""
+    """Calls `tick` for each Raft group whose election or heartbeat deadline has passed. It
+    postpones a group's election while too many others are running."""
 
     def __init__(
         self,

@@ -14,8 +14,8 @@ from raftlog.seams import Reactor
 from raftlog.types import ReplicaId, Role
 
 PAUSE_US: Final = 15_000_000
-"""Transfers to a node wait this long after its first failure, which is longer than it takes to
-notice a hanging disk. Further failures double the pause."""
+"""After a leadership transfer to a node has failed, no other is tried to that node for this long,
+which is longer than it takes to notice a hanging disk. Further failures double the delay."""
 PAUSE_MAX_US: Final = 240_000_000
 
 
@@ -66,8 +66,8 @@ class TransferBackoff:
         self._failures[node] = _Failure(began_us, pause_us)
 
     def allows(self, target: ReplicaId) -> bool:
-        """Return whether a transfer to `target` may be tried, because the pause after its node's
-        last failure is over."""
+        """Return whether a leadership transfer to `target` may be tried: no transfer to its node
+        has failed, or the backoff after the last failure is over."""
         last = self._failures.get(target.node)
         return last is None or self._reactor.now_us() >= last.began_us + last.pause_us
 

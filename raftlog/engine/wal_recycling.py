@@ -63,9 +63,9 @@ FIRST_SWEEP_US = 1_000_000
 first one has been measured."""
 PAUSED_US = 10_000
 NO_SPACE_US = 1_000_000
-"""If a segment of the write-ahead log cannot be recycled yet, the next attempt comes after
-`PAUSED_US` if the cause is a group whose files are being truncated or replaced, and after
-`NO_SPACE_US` if it is a full disk."""
+"""If a segment of the write-ahead log cannot be recycled yet, recycling is retried later: after
+`NO_SPACE_US` if the disk is full, and after `PAUSED_US` if a Raft group's log files are being
+truncated or replaced."""
 
 
 @dataclass(slots=True)
@@ -246,9 +246,9 @@ class WalRecycler:
             self._step(sweep)
 
     def _recycle(self, sweep: _Sweep) -> None:
-        """Recycle the next few segments in `sweep`, now that recovery no longer needs their
-        records. Their files are prepared for reuse or deleted before the next segments are
-        recycled."""
+        """Recycle the next few segments of the write-ahead log that are listed in `sweep`, now that
+        crash recovery no longer needs their records. Their files are prepared for reuse or deleted
+        before further segments are recycled."""
         count = 0
         while sweep.segments and count < SEGMENTS_PER_STEP:
             keep = self._wal.keep_job(sweep.segments[0])

@@ -34,8 +34,8 @@ class PendingGroupCommit(NamedTuple):
 
     number: int
     readies: list[tuple[Group, int]]
-    """Each (group, Ready number) pair is reported to its Raft core as stored once the sync has
-    finished."""
+    """Each pair names a Raft group and the number of its batch of output (`Ready`) that is part of
+    this group commit. Once the sync has finished, the group is told that the batch is durable."""
     callbacks: list[Callable[[], None]]
 
 
@@ -67,8 +67,8 @@ class WalSync:
         self.rounds = 0
         self.inline = 0
         self.took_us = Histogram()
-        """This histogram has the durations of successful syncs. One sync runs at a time, so it has
-        one writer."""
+        """This histogram has the durations of the write-ahead log's successful syncs. It needs no
+        lock, because only one sync runs at a time."""
 
     @property
     def waiting_us(self) -> int:
@@ -78,7 +78,8 @@ class WalSync:
         return 0 if began_us is None else self._reactor.now_us() - began_us
 
     def distrust(self) -> None:
-        """Run syncs on the storage thread from now on, until several have been fast again."""
+        """Stop syncing the write-ahead log directly on the event loop, because the disk may be
+        slow. Syncs run on the storage thread until several have been fast again."""
         self._average_us = max(self._average_us, 2 * self._inline_below_us)
 
     def write(self, readies: list[tuple[Group, int]], callbacks: list[Callable[[], None]]) -> None:

@@ -25,8 +25,8 @@ _KEYWORDS: Final = {
     "0.9.2342.19200300.100.1.1": "UID",
     "0.9.2342.19200300.100.1.25": "DC",
 }
-"""These attributes of a subject are written by name. Others are written as their object identifier
-and their encoding in hex."""
+"""This maps the object identifiers of a certificate subject's common attributes to their names,
+such as CN. Other attributes are formatted as their object identifier and their encoding in hex."""
 _ENCODINGS: Final = {
     0x0C: "utf-8",
     0x13: "ascii",
@@ -35,8 +35,8 @@ _ENCODINGS: Final = {
     0x1B: "ascii",
     0x1E: "utf-16-be",
 }
-"""Java writes these ASN.1 string types as text. Java 17 decodes all of them as UTF-8, which garbles
-0x14 and 0x1E."""
+"""This maps each ASN.1 string type that Java formats as text in a certificate's subject to its
+encoding. Java 17 decodes all of them as UTF-8, which garbles the types 0x14 and 0x1E."""
 _SPECIAL: Final = re.compile(r'([,=+<>#;"\\])')
 _SPACES: Final = re.compile(r"^[ \r]+|[ \r]+\Z")
 _CONTEXT_0, _UTC_TIME = 0xA0, 0x17

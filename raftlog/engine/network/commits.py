@@ -32,7 +32,8 @@ class CommitNotices:
         self._replica = replica
         self._leads = leads
         self._due: dict[int, None] = {}
-        """These groups have a commit index to send. The one that has waited longest comes first."""
+        """These Raft groups have a new commit index that the peer has not been sent yet. The one
+        that has waited longest comes first."""
         self._sent: list[tuple[int, int, int]] = []
         self._sequence = 0
         """This is the sequence number of the heartbeat that carried the commit indexes in `_sent`,
@@ -69,11 +70,11 @@ class CommitNotices:
         return self._sent
 
     def answered(self, sequence: int, groups: dict[int, Group]) -> None:
-        """Handle the peer's reply to heartbeat `sequence`: record that its commit indexes have
-        arrived, or queue them again if they were lost.
+        """Handle the peer's reply to heartbeat `sequence`: record that the commit indexes in that
+        heartbeat have arrived, or queue them again if they were lost.
 
-        The caller must already have removed from the shared heartbeat the groups that the reply
-        refuses.
+        The reply may name groups that must go back to Raft heartbeats of their own. The caller must
+        already have handled those.
         """
         if sequence < self._sequence:
             return

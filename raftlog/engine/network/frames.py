@@ -14,7 +14,8 @@ from raftlog.messages import AppendRequest, Message, SnapshotChunk
 from raftlog.types import Buffer, EntryKind
 
 RAFT = 0
-"""`kind` returns this value for every Raft message, whatever its type byte."""
+"""The function `kind`, which classifies received frames, returns this value for every Raft message,
+whatever its type byte."""
 HEARTBEAT = 64
 HEARTBEAT_REPLY = 65
 APP = 66
@@ -47,13 +48,14 @@ def header(kind: int, body: list[Buffer]) -> bytes:
 
 
 def encode_round(number: int) -> bytes:
-    """Encode a whole ROUND frame, which reports group commit `number` as durable."""
+    """Encode a whole ROUND frame, which tells a peer that this node's write-ahead log is durable up
+    to the group commit `number`."""
     return _ROUND.pack(2 + _ROUND_BODY.size, VERSION, ROUND, number)
 
 
 def decode_round(frame: memoryview) -> int:
-    """Return the group commit number in a ROUND frame, given without its length prefix. Raises
-    PeerFault if the size is wrong."""
+    """Decode a ROUND frame, given without its length prefix, and return the number of the last
+    durable group commit in its sender's write-ahead log. Raises PeerFault if the size is wrong."""
     if len(frame) != 2 + _ROUND_BODY.size:
         raise PeerFault("the number of a group commit does not fill its frame")
     number: int = _ROUND_BODY.unpack_from(frame, 2)[0]

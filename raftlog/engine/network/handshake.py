@@ -136,7 +136,9 @@ class Hello(NamedTuple):
     its disk (see `identities`). Earlier releases send None, and do not know the frames ROUND and
     DUPLICATE_NODE."""
     knows: PeerProcess | None = None
-    """This is the last process of the receiving node that the sender knows of, if any."""
+    """This is what the sender remembers of the last process that it has seen running as the
+    receiving node, or None. It lets the receiver detect that it runs on an outdated copy of its
+    disk, or that its node id is in use."""
     timelines: Mapping[ReplicaId, Timeline] | None = None
     """This lists the processes that have run on the sender's data directory, and the latest one on
     each other node's, to detect copied disks. It is empty if the sender keeps no such records.
@@ -258,8 +260,9 @@ def _listed(voters: tuple[ReplicaId, ...]) -> str:
 
 
 def other_secret(mine: bytes, theirs: bytes) -> str | None:
-    """Return an error message if only one side has a shared secret, as the nonces `mine` and
-    `theirs` of the two hellos show. Otherwise return None."""
+    """Return an error message if only one side of a connection has a shared secret, and otherwise
+    None. `mine` and `theirs` are the nonces of the two handshake messages, which are empty without
+    a secret."""
     if bool(mine) == bool(theirs):
         return None
     if mine:
@@ -335,8 +338,8 @@ def _check_sides(mine: Hello, theirs: Hello) -> None:
 
 
 def _check_memory(mine: Hello, theirs: Hello) -> None:
-    """Refuse a directory that was formatted again under its old id, and so has lost its votes and
-    acknowledged entries."""
+    """Refuse the connection if either node's data directory was formatted again under its old id
+    since the other node last saw it. It has then lost its votes and acknowledged entries."""
     directory, formatting = mine.met
     if directory == theirs.replica.directory and theirs.formatting not in (b"", formatting):
         raise IncompatibleDirectory(

@@ -29,9 +29,9 @@ from raftlog.errors import PeerFault
 from raftlog.types import Buffer
 
 ADDITIONS_MAX = 65_535
-"""One shared heartbeat takes over the heartbeats of at most this many further Raft groups, and
-later ones add the rest. The limit is high, because a group that keeps sending its own heartbeats
-costs more than one that is added."""
+"""One heartbeat between two nodes replaces the Raft heartbeats of many groups. Each such heartbeat
+adds at most this many groups, and later ones add the rest. The limit is high, because a group that
+keeps sending its own heartbeats costs more than one that is added."""
 COMMITS_MAX = 1_000
 """One heartbeat carries at most this many commit indexes, and later ones carry the rest."""
 REMOVALS_MAX = 65_535
@@ -71,13 +71,15 @@ class CoveredSet:
         self.digest = 0
 
     def add(self, group: int, term: int) -> None:
-        """Add `group` with `term`, replacing any earlier term."""
+        """Record that the heartbeat between two nodes replaces the Raft heartbeats of `group` in
+        `term`, instead of any earlier term."""
         self.discard(group)
         self.terms[group] = term
         self.digest ^= _mix(group, term)
 
     def discard(self, group: int) -> bool:
-        """Remove `group`, and return whether it was in the set."""
+        """Record that the heartbeat between two nodes no longer replaces the Raft heartbeats of
+        `group`, and return whether it did."""
         term = self.terms.pop(group, None)
         if term is None:
             return False
@@ -85,7 +87,8 @@ class CoveredSet:
         return True
 
     def clear(self) -> list[int]:
-        """Empty the set and return what was in it."""
+        """Record that the heartbeat between two nodes no longer replaces the Raft heartbeats of any
+        group, and return the groups for which it did."""
         groups = list(self.terms)
         self.terms.clear()
         self.digest = 0
@@ -158,7 +161,9 @@ def encode_reply(sequence: int, agrees: bool, refused: Iterable[int]) -> bytes:
 
 
 def decode_reply(body: Buffer) -> tuple[int, bool, list[int]]:
-    """Decode a reply to (sequence, agrees, refused groups)."""
+    """Decode the reply to a heartbeat between two nodes. Return the heartbeat's sequence number,
+    whether both nodes agree on the Raft groups whose heartbeats it replaces, and the groups that
+    the peer wants removed from those."""
     if len(body) < _REPLY.size:
         raise PeerFault("peer heartbeat reply is shorter than its header")
     sequence, agrees, n_refused = _REPLY.unpack_from(body)

@@ -62,13 +62,13 @@ once, but exits only after this delay, so that its own handshake message still r
 SAVE_US: Final = 1_000_000
 _ADDRESS_BYTES_MAX: Final = 300
 ALONE_US: Final = 2_000_000
-"""A process that finds that copies of other nodes have formed a cluster without it exits after this
-time, unless it has reached some peer by then."""
+"""A process may find that its peers have continued the cluster without it, on copies of data
+directories. It then exits after this time, unless it has reached some peer by then."""
 BAD_MESSAGES_US: Final = 10_000_000
 """At most one invalid Raft message is logged in this time."""
 _FIELD_BYTES: Final = 32
-"""The name and the length of one more field take at most this many bytes in the handshake
-message."""
+"""In the handshake message, the key and the length prefix of one additional CBOR field take at most
+this many bytes."""
 
 
 class Identities:
@@ -90,9 +90,9 @@ class Identities:
         self._bad_message_us: int | None = None
         self._stale_nodes: set[int] = set()
         self._forked: dict[int, tuple[int, int]] = {}
-        """This maps each node that was refused because the cluster has split into two diverged
-        histories to the id of its process (incarnation), and the time of its last attempt to
-        connect."""
+        """This tracks the nodes that were refused because copied disks have split the cluster into
+        two diverged histories. It maps each node id to the id of its process (incarnation), and the
+        time of its last attempt to connect."""
         self._duplicates: dict[int, tuple[int, int]] = {}
         """For each node with a duplicate process, this has that process's incarnation and the time
         of its last attempt to connect."""
@@ -371,9 +371,9 @@ class Identities:
         """Raise PeerFault for a peer that is already connected to another process with this node's
         id, and decide whether this process must exit.
 
-        If this process started later, it exits when its data directory is an outdated copy. If it
-        started first, it exits only when it has reached no peer at all: it might otherwise go on to
-        form a majority of its own, with a peer that has met neither process.
+        If this process started after the other one, it exits when its data directory is an outdated
+        copy. If it started first, it exits only when it has reached no peer at all: it might
+        otherwise go on to form a majority of its own, with a peer that has met neither process.
         """
         assert self._engine is not None
         reason = (

@@ -195,9 +195,9 @@ class KnownTimelines:
             self._set_catching_up(False)
 
     def _receive(self, sender: ReplicaId, body: bytes) -> None:
-        """Handle a TIMELINES frame: merge the peer's lists of the processes that have run on each
-        data directory into this node's. The handshake has already refused peers with a diverged
-        history, so the lists can always be merged."""
+        """Handle a frame in which a peer lists the processes that it knows to have run on each data
+        directory, and merge those lists into this node's. That always succeeds, because the
+        handshake has refused any peer whose lists show a split of the cluster by copied disks."""
         was_unknown = self._run_of(sender.node) is None
         for replica, news in timelines.decode(body).items():
             if replica == self._me:
@@ -254,11 +254,11 @@ class KnownTimelines:
             self._store(replica)
 
     def _make_space(self, replica: ReplicaId, news: Timeline) -> bool:
-        """Prepare to track the data directory of `replica`, by forgetting any other directory of
-        the same node: only one per node is kept.
+        """Prepare to record which processes have run on the data directory of `replica`, by
+        forgetting any other directory of the same node: only one per node is kept.
 
-        Return False if `replica` is not to be tracked, for example because its node has a newer
-        directory or the table is full.
+        Return False if `replica` is not to be recorded, for example because its node has a newer
+        directory or too many nodes are recorded already.
         """
         if not news or replica.node == self._me.node or replica.node < 0:
             return False

@@ -306,7 +306,9 @@ class PeerLinks:
         return timeout_us
 
     def _is_cut_off(self, peer: Peer) -> bool:
-        """Return whether a new connection might help to reach a peer that has long been silent."""
+        """Return whether the network may be cut to a peer that has long been silent, so that a new
+        connection might help. That is not assumed, for a limited time, while the peer's kernel
+        still acknowledges TCP data."""
         stopped = peer.unheard <= STOPPED_FACTOR * self._reach.unheard_max
         return not (stopped and self._transport.answers(peer.replica.node))
 
@@ -374,17 +376,21 @@ class PeerLinks:
                 self._touch(group)
 
     def _is_first(self, group: Group, lost: ReplicaId) -> bool:
-        """Return whether this replica is the group's first voter that may lead. That voter
-        campaigns before the others, which avoids split votes."""
+        """Return whether this replica should campaign first now that the leader `lost` is gone: it
+        is the first of the group's other voters, in the configuration's order, that is able to
+        lead. Choosing one voter avoids split votes."""
         for voter in group.node.configuration.voters:
             if voter != lost and self._reach.may_lead(voter, group.id):
                 return voter == self._me
         return False
 
     def leadership(self, group: Group, state: SoftState) -> None:
-        """Handle a change of a group's role, term or leader. Remove the group from the per-peer
-        heartbeats that stood in for its former leader's, and if this node now leads it, queue it
-        for those to its members."""
+        """Handle a change of a group's role, term or leader.
+
+        Each pair of nodes shares one heartbeat that replaces those of many Raft groups. The group
+        is removed from any that it relied on under its former leader. If this node now leads the
+        group, it is queued for inclusion in the heartbeats to its members' nodes.
+        """
         self.elections += state.role is Role.CANDIDATE
         self.leaderships += state.role is Role.LEADER and state.confirmed
         if state.role is not Role.LEADER:
@@ -405,9 +411,9 @@ class PeerLinks:
                     self._touch(group)
 
     def membership(self, group: Group) -> None:
-        """Handle a change of the members of a group that this node leads: queue the group for the
-        shared heartbeat to each new member's node, and remove it from the one to each removed
-        member's node."""
+        """Handle a change of the members of a group that this node leads. This node sends each peer
+        one heartbeat for all Raft groups: the group is queued for inclusion in the heartbeat to
+        each new member's node, and dropped from the one to each removed member's node."""
         self._reach.version += 1
         if group.node.role is not Role.LEADER:
             return
@@ -426,7 +432,8 @@ class PeerLinks:
             peer.candidates[group.id] = group
 
     def forget(self, group: Group) -> None:
-        """Take a removed group out of all shared heartbeats."""
+        """Drop a removed Raft group from the heartbeats that this node and each peer exchange on
+        behalf of all their groups."""
         self._reach.called.discard(group.id)
         for peer in self._peers.values():
             peer.stopped_leading(group)
@@ -434,9 +441,10 @@ class PeerLinks:
                 peer.refused.append(group.id)  # its leader may remove it later
 
     def retire(self, group: Group) -> None:
-        """Take a group that has gone offline here out of the shared heartbeats in both directions.
+        """Drop a Raft group that has gone offline on this node from the heartbeats that this node
+        and each peer exchange on behalf of all their groups.
 
-        Unlike after a removal, the peers still run the group, so they have to be told.
+        The peers still run the group, so they have to be told.
         """
         self._reach.called.discard(group.id)
         now = self._reactor.now_us()

@@ -19,12 +19,12 @@ UNANSWERED_MAX = 64
 """The send times of at most this many unanswered heartbeats are kept. Older ones are no longer
 useful."""
 SETTLING = 6
-"""After a peer has been silent, this many heartbeats must pass before its replies prove again that
+"""After a peer has been silent, its replies to the next this many heartbeats do not yet prove that
 it still follows the leaders on this node.
 
-It may have elected other leaders meanwhile. Its first reply, or the second if the list is long,
-names those groups. They then send Raft heartbeats of their own within two intervals, and learn of
-the new leaders.
+It may have elected other leaders meanwhile. Its first reply, or the second if there are many, names
+the Raft groups in which it has. This node's leaders of those groups then send Raft heartbeats of
+their own within two intervals, and learn of the new leaders.
 """
 
 
@@ -63,15 +63,18 @@ class Peer:
         """The peer last reconnected at this time. It is None if the peer never did."""
         self.sequence = 0
         self.fresh_from = 1
-        """This is the sequence number of the first heartbeat since the list of groups that the
-        heartbeats stand in for was cleared. Replies to older heartbeats do not change that list."""
+        """Both nodes keep a list of the Raft groups whose heartbeats are replaced by one heartbeat
+        between the nodes. This is the sequence number of the first such heartbeat since that list
+        was cleared. Replies to older ones do not change the list."""
         self.outdated_until = 0
-        """In replies to heartbeats up to this sequence number, a report that the two nodes list
-        different groups is ignored. Those heartbeats may still list groups that the peer had
-        already refused, or were sent before the list was repaired."""
+        """Both nodes keep a list of the Raft groups whose heartbeats are replaced by one heartbeat
+        between the nodes. The peer's report that the lists differ is ignored in replies up to this
+        sequence number: those heartbeats may still have had groups that the peer had already
+        refused, or were sent before the list was repaired."""
         self.resent = 0
-        """This is the sequence number of the heartbeat that last carried, or is about to carry, the
-        whole list of groups that the heartbeats stand in for, instead of only its changes."""
+        """One heartbeat between the two nodes replaces those of many Raft groups, and normally
+        carries only the changes to the list of those groups. The heartbeat with this sequence
+        number last carried, or is about to carry, the whole list."""
         self.acked_us = 0
         self.heard_us = 0
         self.unheard = 0
@@ -129,17 +132,18 @@ class Peer:
         return self.answered_us if self.answered_last >= self.settled_from else 0
 
     def doubt(self, now: int, alone_after_us: int) -> None:
-        """If the peer has not replied for `alone_after_us`, and so may have elected other leaders,
-        stop taking its next few replies as proof that it follows this node's. Call this before
-        `next_heartbeat`."""
+        """If the peer has not replied for `alone_after_us`, it may have elected other leaders. In
+        that case, stop taking its next few replies as proof that it still follows the leaders on
+        this node. Call this before `next_heartbeat`."""
         if now - self.answered_us > alone_after_us:
             self.settled_from = self.sequence + SETTLING
 
     # --- groups we lead
 
     def next_heartbeat(self, groups: dict[int, Group], now_us: int) -> PeerHeartbeat:
-        """Build the next heartbeat to the peer, which stands in for those of many Raft groups. As
-        many waiting groups as possible are added to it, and stop sending their own."""
+        """Build the next heartbeat to the peer, which replaces the Raft heartbeats of many groups
+        that this node leads. Of the groups that still send their own, it takes over as many as it
+        can."""
         if len(self.removed) > REMOVALS_MAX:
             for woken in self.uncover_led(groups):
                 woken.mark_dirty()
@@ -191,8 +195,8 @@ class Peer:
     def answered(
         self, sequence: int, agrees: bool, refused: list[int], groups: dict[int, Group], now: int
     ) -> list[Group]:
-        """Handle the peer's reply to a heartbeat, and return the groups that must send their own
-        heartbeats again."""
+        """Handle the peer's reply to the heartbeat `sequence`, which replaces the Raft heartbeats
+        of many groups. Return the groups that must send their own heartbeats again."""
         self.acked_us = now
         while self.sent and self.sent[0][0] <= sequence:
             self.answered_last, self.answered_us = self.sent.popleft()
@@ -292,8 +296,8 @@ class Peer:
         return True
 
     def uncover_followed(self, groups: dict[int, Group], now: int) -> list[Group]:
-        """Stop relying on the peer's heartbeat for the groups that it leads, and return them. They
-        run their own election timers again."""
+        """Stop counting the peer's one heartbeat for all Raft groups as a heartbeat from their
+        leaders. Return the groups that relied on it, which run their own election timers again."""
         woken = []
         for group_id in self.follows.clear():
             group = groups.get(group_id)
@@ -304,8 +308,8 @@ class Peer:
         return woken
 
     def stopped_following(self, group: Group, now: int) -> None:
-        """Stop relying on the peer's heartbeat for `group`, for example after a change of term or
-        leader. The next reply tells the peer."""
+        """Stop counting the peer's one heartbeat for all Raft groups as a heartbeat from the leader
+        of `group`, for example after a change of term or leader. The next reply tells the peer."""
         if self.follows.discard(group.id):
             self.refused.append(group.id)
             group.node.set_covered(False, now)

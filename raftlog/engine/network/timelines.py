@@ -142,9 +142,9 @@ def continued(timeline: Timeline, run: TimelineRun) -> Timeline:
 
 
 def shortened(timeline: Timeline) -> Timeline:
-    """Trim a list of the processes on a data directory to the latest `RUNS_MAX`. Processes at the
-    front that started on a copy are dropped too, because the earlier record that proved this is
-    gone."""
+    """Trim a list of the processes that have run on a data directory to the latest `RUNS_MAX`. If
+    the result would begin with processes that started on a copy of the directory, those are dropped
+    too: without the earlier processes, they could no longer be recognized as copies."""
     if len(timeline) <= RUNS_MAX:
         return timeline
     return tuple(dropwhile(on_copies(timeline).__contains__, timeline[-RUNS_MAX:]))

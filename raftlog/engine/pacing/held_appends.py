@@ -41,9 +41,9 @@ class HeldAppends:
     def takes(
         self, group: Group, sender: ReplicaId, message: Message, size: int, limit_bytes: int
     ) -> bool:
-        """Offer a leader's message to the queue of those that wait for this node's slow disk.
-        Return False if it need not wait, and the caller should deliver it. Otherwise queue it, or
-        drop it if the queue has reached `limit_bytes`, and return True."""
+        """Queue a leader's `message` if it has to wait for this node's slow disk, and return True.
+        If the waiting messages already take `limit_bytes`, drop it instead, and also return True.
+        Return False if it need not wait, and the caller should deliver it."""
         if group.id == METADATA_GROUP or not self._must_wait(group, sender, message):
             return False
         if self.size_bytes < limit_bytes:
@@ -66,7 +66,8 @@ class HeldAppends:
         )
 
     def release(self, size: int) -> None:
-        """Deliver the oldest messages, until they exceed `size` bytes."""
+        """Deliver the oldest of the leaders' messages that have waited for this node's disk, until
+        more than `size` bytes are delivered or none is left."""
         while self._queue and size >= 0:
             held = self._pop()
             size -= held.size + MESSAGE_BYTES

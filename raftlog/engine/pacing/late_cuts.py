@@ -41,7 +41,8 @@ def queued_tail(group: Group) -> tuple[int, list[Entry]]:
 
 
 class LateCuts:
-    """Carries out the queued writes of groups that wait for a truncation to become durable."""
+    """Truncates Raft groups' log files once the truncation is durable in the write-ahead log, and
+    then carries out the writes that were queued behind it."""
 
     def __init__(
         self,
@@ -50,18 +51,20 @@ class LateCuts:
         write: Callable[[Group, Ready], None],
         stored: Callable[[Group, int], None],
     ) -> None:
-        """`write` applies a Ready to the group's files. `stored` tells the group's core that a
-        Ready is durable."""
+        """`write(group, ready)` applies a batch of Raft output to the group's log files.
+        `stored(group, number)` tells the group's Raft core that the batch with that number is
+        durable."""
         self._reads = reads
         self._write = write
         self._stored = stored
 
     def add(self, group: Group, ready: Ready, *, must_wait: bool) -> None:
-        """Queue the writes that a Ready makes to its group's own files, instead of doing them now.
+        """Queue the writes that `ready`, a batch of Raft output, makes to its group's log files,
+        instead of doing them now.
 
-        With `must_wait`, the Ready truncates the files, which may happen only once the write-ahead
-        log has that truncation durably. Without it, the Ready just has to stay behind an earlier
-        such truncation.
+        With `must_wait`, the batch truncates the files, which may happen only once that truncation
+        is durable in the write-ahead log. Without it, the batch just has to stay behind an earlier
+        truncation.
         """
         if must_wait:
             group.pause.begin(PauseEvent.CUT_STAGED, ready.number)
@@ -70,9 +73,9 @@ class LateCuts:
             group.truncations += 1
 
     def advance(self, group: Group) -> None:
-        """Write the queued Readies of a group that waits for a truncation to its files, in order.
-        Stop at the first truncation that is not yet durable in the write-ahead log, or that needs a
-        read from the disk."""
+        """Carry out, in order, the writes to a group's log files that were queued behind a
+        truncation. Stop at the first truncation that is not yet durable in the write-ahead log, or
+        that needs a read from the disk."""
         pause = group.pause
         try:
             while pause.queue and not (group.closed or group.offline):

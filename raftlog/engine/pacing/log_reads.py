@@ -45,13 +45,14 @@ class LogReads:
         self.used_bytes = 0
         self._waiting: deque[tuple[int, ReadDone]] = deque()
         self._first: set[int] = set()
-        """These groups were just taken from the queue of postponed reads, and have not read yet. If
-        others use up the byte limit first, they go back to the front of the queue."""
+        """Only so many bytes may be read from the logs in one iteration of the event loop. These
+        groups had to wait for that reason, were just resumed, and have not read yet. If others use
+        up the limit first, these go back to the front of the waiting groups."""
 
     def begin_pass(self) -> None:
-        """Reset the count of bytes read, at the start of an iteration of the event loop. While
-        groups are queued to read, it is reset only when they are resumed, so that others cannot
-        overtake them."""
+        """Reset the count of log bytes read, which is limited for each iteration of the event loop,
+        at the start of an iteration. While groups wait because of that limit, the count is reset
+        only when they are resumed, so that others cannot overtake them."""
         if not self._waiting:
             self.used_bytes = 0
 
@@ -68,7 +69,8 @@ class LogReads:
         self._first.discard(group)
 
     def _queue(self, group: int, callback: ReadDone) -> None:
-        """Queue `callback` until it is the group's turn to read."""
+        """Postpone a group's read, because this iteration of the event loop has reached its limit
+        on log bytes read. `callback` is called in a later iteration, when the group may read."""
         if not self._waiting:
             self._next_turn()
         if group in self._first:

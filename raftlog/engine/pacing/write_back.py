@@ -39,8 +39,8 @@ CHECK_US = 2_000
 """While writers have to wait for the disk, the engine checks at this interval whether they may
 continue."""
 CAUGHT_UP = 0.95
-"""Leaders' appends that wait for the disk resume when the backlog has fallen to this fraction of
-the level that stopped them."""
+"""Appends from leaders are made to wait when too much data is unsynced. They resume when that
+amount has fallen to this fraction of the level that stopped them."""
 HELD_BACK_US = 5_000_000
 """The disk is reported as too slow (`is_held_back`) once writers have had to wait for it repeatedly
 over this period. The report ends when no writer has waited for an equally long time."""
@@ -103,7 +103,8 @@ class WriteBack:
         self.limit_bytes = UNSYNCED_BYTES
         self.backlog = WriteBacklog()
         self.refuses = False
-        """This is true while appends from other leaders have to wait in `held`."""
+        """This is true while the appends that this node's followers receive are queued instead of
+        written, because the disk is too far behind or the write-ahead log is nearly full."""
         self.held = HeldAppends(deliver)
         self.behind_us = 0
         """This is the total time for which writers have had to wait for the disk."""
@@ -111,15 +112,17 @@ class WriteBack:
         self._after_durable = after_durable
         self._checkpoint = checkpoint
         self._dirty: dict[Group, int] = {}
-        """This maps each group to its written bytes that no sync job covers yet."""
+        """This maps each Raft group to the bytes that were written to its log files since their
+        last sync was requested."""
         self._written = self._durable = self._covered = self._forgotten = self._next_check = 0
         """These are running totals of payload bytes: written, durable in the write-ahead log,
         handed to a sync job, and no longer tracked. Their differences give the unsynced bytes. The
         limits are checked again when `_written` reaches `_next_check`."""
         self._synced = 0
-        """This is the running total of the bytes whose sync jobs have finished."""
+        """This is the running total of the bytes in the Raft groups' log files that have been
+        synced."""
         self._just_synced: deque[int] = deque()
-        """Each finished sync job appends the number of bytes that it has synced to this queue, from
+        """Each finished sync of a group's log files appends its number of bytes to this queue, from
         its own thread. The event loop adds them to the total `_synced`."""
         self._is_syncing = self._is_looking = self._is_far_behind = False
         self._wal = wal
@@ -127,7 +130,8 @@ class WriteBack:
         self._space = WalSpace()
         self._checked_us = self._checked_written = self._checked_synced = 0
         self._of_clients = 0
-        """This counts the bytes written since the last check in groups that this node leads."""
+        """This counts the bytes that clients have written, to groups that this node leads, since
+        the limits on unsynced data were last checked."""
         self._credit = 0
         """Clients may still write this many bytes while the unsynced data is at its limit. Finished
         syncs earn more."""
@@ -135,8 +139,8 @@ class WriteBack:
 
     @property
     def memory_bytes(self) -> int:
-        """Return the limit for bytes that are not yet durable in the write-ahead log. The queue of
-        leaders' appends has the same limit."""
+        """Return how many written bytes may wait in memory to become durable in the write-ahead
+        log. Appends from leaders that wait for this node's disk may take as much memory again."""
         return min(UNDURABLE_BYTES, self.limit_bytes)
 
     @property
@@ -158,9 +162,9 @@ class WriteBack:
         return self._synced
 
     def staged(self, group: Group, ready: Ready) -> None:
-        """Count the payload of a Ready that is being written (its entries or its snapshot chunk) as
-        unsynced. After every `STEP_BYTES` at most, also check whether writers must wait for the
-        disk."""
+        """Count as unsynced the payload of `ready`, a batch of Raft output that is being written:
+        its entries or its snapshot chunk. After every `STEP_BYTES` at most, also check whether
+        writers must wait for the disk."""
         size = 0 if ready.snapshot is None else len(ready.snapshot.data)
         for entry in ready.entries:
             size += len(entry.payload)
@@ -175,9 +179,9 @@ class WriteBack:
             self._check()
 
     def counted(self, group: Group, job: Callable[[], None]) -> Callable[[], None]:
-        """Wrap the job that syncs a group's files, so that the group's currently unsynced bytes
-        count as synced once the job has run. Call this right after making the job, before any
-        further write."""
+        """Wrap `job`, a function that syncs a group's log files, so that the group's currently
+        unsynced bytes count as synced once it has run. Call this right after creating `job`, before
+        any further write."""
         size = self._dirty.pop(group, 0)
         self._covered += size
 
