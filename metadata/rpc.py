@@ -211,7 +211,10 @@ class Rpc:
     def receive(self, sender: ReplicaId, body: memoryview) -> None:
         """Handle one application frame. Raises PeerFault if it is malformed."""
         if not 0 < len(body) <= FRAME_BYTES_MAX:
-            raise PeerFault(f"application frame of {len(body)} bytes, at most {FRAME_BYTES_MAX}")
+            raise PeerFault(
+                f"a peer sent an application frame of {len(body)} bytes, but the valid size is 1 "
+                f"to {FRAME_BYTES_MAX}"
+            )
         try:
             fields = decode_plain(bytes(body[1:]), items_max=ITEMS_MAX, depth_max=DEPTH_MAX)
         except InvalidCbor as error:

@@ -261,7 +261,10 @@ def _located(items: Sequence[Any], locations: list[tuple[str, _Convert]]) -> Sch
         except SchemaError as error:
             error.path = f"{location}{error.path}"
             return error
-    raise AssertionError("the same items had an error before")
+    raise AssertionError(
+        "the items failed to convert, but none failed when they were converted again to locate "
+        "the error"
+    )
 
 
 def tuple_of(**fields: CborSchema) -> Struct:

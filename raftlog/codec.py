@@ -236,7 +236,9 @@ def _read_append_request(view: memoryview) -> tuple[int, Message]:
         entries.append(_new_tuple(Entry, fields))
         payload_at = next_at
     if payload_at != end:
-        raise PeerFault(f"{end - payload_at} bytes after an append's last payload")
+        raise PeerFault(
+            f"a peer's frame has {end - payload_at} bytes after an append's last payload"
+        )
     request = (term, previous, previous_term, commit, tuple(entries))
     return group, _new_tuple(AppendRequest, request)
 
@@ -283,7 +285,10 @@ def _read_snapshot_chunk(view: memoryview) -> tuple[int, Message]:
     start = _SNAPSHOT_CHUNK_BODY.size
     end = start + size
     if end > len(view):
-        raise PeerFault(f"snapshot announces a configuration of {size} bytes beyond the frame")
+        raise PeerFault(
+            f"a peer's snapshot announces a configuration of {size} bytes, which reaches beyond "
+            "the frame"
+        )
     configuration = configuration_from_peer(index, bytes(view[start:end]))
     meta = SnapshotMeta(LogPosition(index, position_term, offset), configuration)
     return group, SnapshotChunk(term, meta, cursor, bytes(view[end:]), _flag(done))
@@ -324,9 +329,12 @@ def _exact(view: memoryview, body: Struct) -> tuple[int, tuple[int, ...]]:
 
 def _flag(value: int) -> bool:
     if value > 1:
-        raise PeerFault(f"boolean field holds {value}")
+        raise PeerFault(f"in a peer's message, a boolean field holds {value} instead of 0 or 1")
     return value == 1
 
 
 def _bad_term(term: int) -> NoReturn:
-    raise PeerFault(f"term {term} is above its message's or the largest allowed, {MAX_TERM}")
+    raise PeerFault(
+        f"a peer's message is invalid: term {term} is above the message's own term, or above the "
+        f"largest allowed, {MAX_TERM}"
+    )

@@ -139,7 +139,9 @@ class CborScan:
         """Check what follows the head of a string or container."""
         left = len(self._data) - self._at
         if argument > left:
-            raise InvalidCbor(f"a length of {argument} where {left} bytes are left")
+            raise InvalidCbor(
+                f"a CBOR value announces a length of {argument} where {left} bytes are left"
+            )
         if kind <= _TEXT:
             self._at += argument
             return

@@ -231,7 +231,9 @@ def bench(
     finally:  # whole rounds are worth showing, whatever has ended the run
         is_ok = bool(sides[0].rounds) and _show(plan, targets[0], sides, output, html)
     if not is_ok:
-        raise Failed("the load did not go as planned; the remarks say why")
+        raise Failed(
+            "the benchmark's load did not go as planned; the remarks in its report say why"
+        )
 
 
 def _usage(message: str) -> Failed:

@@ -519,6 +519,6 @@ def _decide(
         raise Failed(f"{staying} of {total} could not be delivered to the target topic")
     if unknown := outcomes.count(refused_records.NOT_KEPT):
         raise Failed(
-            f"{unknown} of {total} not kept among the delay topic's refused records: "
-            "retried or dropped before, or never refused"
+            f"{unknown} of {total} not kept among the delay topic's refused records: each was "
+            "retried or dropped before, or was never refused"
         )

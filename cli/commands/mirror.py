@@ -270,6 +270,9 @@ def promote(
         )
     if dry_run or done.is_stopped:
         raise Failed(
-            "the copy is not equal to its source, and nothing was opened", "--force opens it"
+            "the copy is not equal to its source, and nothing was opened for producers",
+            "--force opens it",
         )
-    raise TimedOut(f"the copy is not final after {wait_s:g} s, and nothing was opened")
+    raise TimedOut(
+        f"the copy is not final after {wait_s:g} s, and nothing was opened for producers"
+    )

@@ -97,7 +97,10 @@ class BrokersStore:
                     await store.status()
                     store.on_unreachable = lambda: None
                     if not self._access.addresses and store.cluster_id != cluster_id:
-                        raise Unavailable(f"the store at {addresses[0]} is not this cluster's")
+                        raise Unavailable(
+                            f"the key-value store at {addresses[0]} is not this cluster's, but "
+                            "belongs to another one"
+                        )
                     return await work(store)
                 raise Unavailable(store.problem)
         except Misconfigured as error:

@@ -57,7 +57,9 @@ class Expects:
                     "that tests an operation"
                 )
         if self.keys and self.keys_of is None:
-            raise TypeError("`keys` needs `keys_of`, which finds them in an operation")
+            raise TypeError(
+                "`keys` needs `keys_of`, the function that returns the keys of an operation"
+            )
 
     def names(self, f: str, value: Any) -> list[str]:
         """Return an operation's name, or the names of its parts if it is a transaction."""

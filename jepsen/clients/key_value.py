@@ -100,7 +100,7 @@ class Register(KeysClient):
         name = str(key)
         found = self._keys.get([name])
         if name not in found or _decoded(found[name][0]) != old:
-            raise Failed("the value is different")
+            raise Failed("compare-and-set failed: the value is different from the expected one")
         if not self._keys.put({name: json.dumps(new)}, {name: found[name][1]}):
             raise Failed("the value was changed meanwhile")
         return value

@@ -133,7 +133,7 @@ class Registers(SqlClient):
         key, (old, new) = value
         statement = "UPDATE registers SET value = %s WHERE key = %s AND value = %s"
         if not self.execute(statement, new, key, old).rowcount:
-            raise Failed("the value is different")
+            raise Failed("compare-and-set failed: the value is different from the expected one")
         return value
 
     def do_txn(self, value: Any) -> Any:

@@ -43,7 +43,9 @@ class SchemasClient:
             try:
                 self._ask("DELETE", f"/subjects/{value}?permanent=true")
             except Failed as error:
-                raise Unknown(f"only the soft deletion is done: {error}") from error
+                raise Unknown(
+                    f"the subject was soft-deleted, but its permanent deletion failed: {error}"
+                ) from error
             return value
         if f == "look":
             found = self._ask("GET", f"/schemas/ids/{value[0]}")

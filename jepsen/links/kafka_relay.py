@@ -54,7 +54,10 @@ class RequestFaults:
         Raises ValueError for an API without an implementation here.
         """
         if key not in BY_KEY:
-            raise ValueError(f"{key.name} cannot fail: its responses are not implemented here")
+            raise ValueError(
+                f"{key.name} cannot fail on demand: the relay cannot build error responses for "
+                "this API"
+            )
         with self._lock:
             self._faults[key].append(_RequestFault(error, times))
 

@@ -102,11 +102,17 @@ class HealthCheck:
         Call this at the end of a run, when the replicas are equal.
         """
         if self._first_error:
-            raise Violation("wrong-health", f"health is wrong: {self._first_error}")
+            raise Violation(
+                "wrong-health",
+                "the cluster's health report counted a lagging replica as in sync: "
+                f"{self._first_error}",
+            )
         give_up_us = self._cluster.reactor.now_us() + SETTLE_US
         while alarms := self._false_alarms():
             if self._cluster.reactor.now_us() > give_up_us:
                 raise Violation(
-                    "wrong-health", f"health is wrong: {alarms[0]} never counts as in sync again"
+                    "wrong-health",
+                    f"in the cluster's health report, {alarms[0]} never counts as in sync again, "
+                    "although it has caught up",
                 )
             await self._cluster.sleep(LOOK_US)

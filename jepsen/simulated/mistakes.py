@@ -157,7 +157,9 @@ class Mistake(Fault):
                 broker.start()
             await self._cluster.sleep(2 * US)
         raise Violation(
-            "unsettled", f"the cluster cannot do without a directory of broker {broker.node}"
+            "unsettled",
+            f"the data directory of broker {broker.node} cannot be given up: some Raft group "
+            "still has no majority without it",
         )
 
     def _format(self, broker: SimBroker) -> None:

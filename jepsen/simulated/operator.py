@@ -641,7 +641,9 @@ class _Operators:
             while (state := await delays.describe(client, DELAY_TOPIC, 0)).overdue:
                 if cluster.reactor.now_us() > due_us:
                     raise Violation(
-                        "unsettled", f"{state.overdue} records stay overdue: {state.problem}"
+                        "unsettled",
+                        f"{state.overdue} records of the delay topic are still not delivered long "
+                        f"after their due time: {state.problem}",
                     )
                 await self._context.pause(0.2)
         self._context.check_processes()

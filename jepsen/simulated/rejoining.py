@@ -62,7 +62,8 @@ async def _stay(context: SimulatedContext, kind: str, random: Random) -> None:
         await context.pause(PAUSE_S)
     raise Violation(
         "failed-rejoin",
-        f"the only member of a {kind} group has partitions {sorted(member.partitions)}",
+        f"the only member of a {kind} group should be assigned all {PARTITIONS} partitions, but "
+        f"has partitions {sorted(member.partitions)}",
     )
 
 
@@ -90,7 +91,9 @@ class _Member:
             if epoch == 0:
                 error = ErrorCode(response.error_code).name
                 raise Violation(
-                    "failed-rejoin", f"a member of a {self._kind} group joins, and gets {error}"
+                    "failed-rejoin",
+                    f"a member that tries to join a {self._kind} group with epoch 0 is refused "
+                    f"with {error}",
                 )
             self.epoch = 0
         elif not response.error_code:

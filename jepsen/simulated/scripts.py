@@ -153,7 +153,10 @@ async def lone_voter(context: SimulatedContext) -> None:
     node = partition.replicas[leader].group_handle.node
     await context.pause(1)
     if node.commit > partition.replicas[other].log.last().index:
-        raise Violation("unreplicated-write", f"voter {other} of two lacks a committed entry")
+        raise Violation(
+            "unreplicated-write",
+            f"broker {other}, one of the partition's two voters, lacks a committed entry",
+        )
     cluster.heal()
     await settle(cluster, TOPIC, 1)
 
@@ -170,7 +173,11 @@ async def hung_leader(context: SimulatedContext) -> None:
     cluster.spawn(partition.write())
     await context.pause(0.2)
     if node.commit > before:
-        raise Violation("unreplicated-write", f"leader {leader} has committed without its sync")
+        raise Violation(
+            "unreplicated-write",
+            f"the partition's leader, broker {leader}, has committed an entry before syncing it "
+            "to its own disk",
+        )
     assert broker.process is not None
     broker.process.release_disk()
 
@@ -279,7 +286,11 @@ async def zombie_producer(context: SimulatedContext) -> None:
     await new.start()
     with suppress(ClientError):
         await _commit(cluster, old)
-        raise Violation("unfenced-producer", "a producer has committed after its successor's start")
+        raise Violation(
+            "unfenced-producer",
+            "a producer has committed a transaction after a newer producer with the same "
+            "transactional id had started",
+        )
     await _commit(cluster, new)
     await context.pause(2)
     partition.client.read_committed = True

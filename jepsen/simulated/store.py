@@ -45,7 +45,9 @@ async def use_store(cluster: SimCluster, random: Random, is_over: Callable[[], b
     while unread or not follows(cluster):
         if cluster.reactor.now_us() > due_us:
             raise Violation(
-                "stranded-store", "the store does not serve with the voters of the metadata quorum"
+                "stranded-store",
+                "after the faults, the key-value store does not serve reads, or its voters "
+                "differ from the voters of the metadata quorum",
             )
         await cluster.sleep(PAUSE_US)
         if unread and follows(cluster) and await clients.invoke("read", [unread[-1], None]):

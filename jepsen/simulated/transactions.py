@@ -184,7 +184,10 @@ class SimTransactionClient(MemberClient):
                 if error.code is not ErrorCode.UNSTABLE_OFFSET_COMMIT:
                     raise
             await self._cluster.sleep(STABLE_US)
-        raise Failed("offsets remain unstable")
+        raise Failed(
+            "the group's committed offsets cannot be fetched: the coordinator keeps responding "
+            "with UNSTABLE_OFFSET_COMMIT"
+        )
 
     # --- the end of a transaction
 

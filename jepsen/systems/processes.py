@@ -250,7 +250,9 @@ class Processes:
         """Raise Failed or Unknown unless all nodes have their data, so that the cluster can lose
         one."""
         if self._lost or not self.is_complete():
-            raise Failed("another node does not have all data yet")
+            raise Failed(
+                "this fault is not injected now, because another node does not have all data yet"
+            )
 
     def start_empty(self, node: int) -> None:
         """Start the replacement for a lost node, whose files have been deleted."""

@@ -169,7 +169,10 @@ class Quorate(QuorateNodes, BrokerSystem):
         """Move some partitions to random brokers. Raise Failed while a replaced broker is still
         catching up, since the other brokers must keep their replicas until then."""
         if self._filling and not self.is_complete():
-            raise Failed("a new node does not have all partitions yet")
+            raise Failed(
+                "no partitions are reassigned now, because a new node does not have all "
+                "partitions yet"
+            )
         self._filling = False
         super().reassign(random)
 

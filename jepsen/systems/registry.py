@@ -39,7 +39,10 @@ class SchemaRegistry(Quorate):
 
     def start(self) -> None:
         if not self.links.is_local:
-            raise Unsuitable("the registry only runs on this machine")
+            raise Unsuitable(
+                "the schema registry only runs on this machine, and cannot be tested on remote "
+                "nodes"
+            )
         super().start()
         self.wait_until(self._serves)
 

@@ -75,7 +75,10 @@ class Dialling:
             if hello.get("cluster") == "":
                 sock.close()
                 self.is_forming = True
-                raise PeerFault(f"{join(*address)} waits for the store's other members")
+                raise PeerFault(
+                    f"{join(*address)} waits for the store's other members, and cannot serve "
+                    "clients until they have started"
+                )
         except PeerFault as error:
             self.is_secret_wrong |= isinstance(error, WrongSecret)
             self._problems[address] = str(error)

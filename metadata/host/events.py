@@ -52,7 +52,7 @@ class Events:
                 for changes in found:
                     self._coming += _events(changes)
         if self._has_ended:
-            raise Closed("the block of this watch has ended")
+            raise Closed("this watch is closed: the `with` block that opened it has ended")
         return self._coming.popleft()
 
     def _end(self) -> None:

@@ -176,8 +176,8 @@ class _Follower:
         revision, _ = await self._store._read(Range(self._wanted.key, count_only=True), 0)
         if revision < view.revision:
             raise Compacted(
-                "another store has taken the place of this one: "
-                "its revision is lower than the view's"
+                "another store has taken the place of the key-value store that this view "
+                "follows: its revision is lower than the view's"
             )
         while view.revision < revision:
             events._request_progress()

@@ -325,7 +325,9 @@ def is_plain_put(put: Put) -> bool:
 
 def _checked(fields: Any, nested: int, remaining: int) -> Operation:
     if type(fields) is not list or not fields or type(fields[0]) is not int:
-        raise InvalidRequest("an operation is a list that begins with its number")
+        raise InvalidRequest(
+            "the request is malformed: an operation is a list that begins with its number"
+        )
     if not 0 <= fields[0] < len(KINDS):
         raise InvalidRequest(
             f"there is no operation {fields[0]}: is the client of a later release?"
@@ -343,7 +345,7 @@ def _checked(fields: Any, nested: int, remaining: int) -> Operation:
         (operation.value and operation.keep_value) or (operation.lease and operation.keep_lease)
     ):
         raise InvalidRequest(
-            "a put has a value or a lease, but also the option to keep the present one"
+            "a put cannot both give a value or a lease and ask to keep the key's present one"
         )
     if type(operation) is Grant and not operation.lease:
         raise InvalidRequest("Grant.lease: 0 is not the id of a lease")

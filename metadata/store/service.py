@@ -239,7 +239,10 @@ class StoreService:
                 "a read is not a write: the client sent a range read in a write request"
             )
         if type(operation) in INTERNAL or (type(operation) is OpenSession) == bool(key[0]):
-            raise InvalidRequest("a client needs a session, and may not send operations of members")
+            raise InvalidRequest(
+                "the write is refused: a client needs a session, and may not send operations "
+                "that are reserved for the store's members"
+            )
         self._member.check(operation)
         self._member.check_ranges(operation)
         keys, most = self._member.machine.keys, ANSWER_BYTES_MAX
@@ -355,7 +358,10 @@ class StoreService:
         """
         self._guests[sender.node].check_member()
         if type(newcomer) is not New:
-            raise PeerFault("a member that has a store sent an introduction without one")
+            raise PeerFault(
+                "a peer asked to join the key-value store, but did not introduce itself as a new "
+                "member"
+            )
 
         def look() -> None:
             if self._member.machine.members.expected(newcomer.address):

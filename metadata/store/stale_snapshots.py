@@ -53,7 +53,8 @@ def parts_of_log(log: SegmentLog, checked: int | None = None) -> Iterator[bytes]
         is_cut = log.snapshot().position != start or log.last().index < last.index
         if is_cut or log.position(last.index) != last:
             raise CannotSave(
-                "this member has heard from a leader meanwhile: save the snapshot again"
+                "this member has heard from a leader meanwhile, which changed its log while the "
+                "snapshot was being saved: save the snapshot again"
             )
 
     def parts() -> Iterator[bytes]:

@@ -253,7 +253,10 @@ class ObjectTable:
         if missing := found.keys() - self._objects.keys():
             raise ValueError(f"this program has no {min(missing)}: start it with the same objects")
         if version > self.newest:
-            raise ValueError(f"this program has no methods of version {version}")
+            raise ValueError(
+                "the saved state needs newer code: this program has no methods of version "
+                f"{version}"
+            )
 
     def _set(self, found: dict[str, dict[str, Any]]) -> None:
         for name, state in found.items():

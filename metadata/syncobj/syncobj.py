@@ -222,7 +222,8 @@ class SyncObj(metaclass=_StartAfterInit):
                 self.destroy()
                 raise SyncObjException(
                     f"{', '.join(sorted(late))}: set in the constructor after it waited for the "
-                    "members, which may have another value; set these attributes before it waits"
+                    "other members, whose values may differ; set these attributes before the "
+                    "constructor waits"
                 )
         self._begin()
 
@@ -396,7 +397,10 @@ class SyncObj(metaclass=_StartAfterInit):
         if type(newVersion) is not int:
             raise wrong_type("newVersion", "a whole number", newVersion)
         if not version <= newVersion <= newest:
-            raise SyncObjException(f"version {newVersion} is not within {version} and {newest}")
+            raise SyncObjException(
+                f"code version {newVersion} is not within {version} and {newest}, the version in "
+                "use and the newest that this program has"
+            )
         self.__host.call(SET_VERSION, (newVersion,), {}, callback or _nobody)
 
     # --- status and membership

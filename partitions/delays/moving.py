@@ -93,7 +93,11 @@ async def _move(reactor: Reactor, state: LeaderState, records: list[WaitingRecor
     append = partial(replica.append_imported, batches, writer=PartitionWriter.DELIVERY)
     outcome = await Call[AppendOutcome](append)
     if outcome.error:
-        raise KafkaError(outcome.error, "the copies of kept records are not committed")
+        raise KafkaError(
+            outcome.error,
+            "the delay topic could not commit new copies of the records that its target topic "
+            "refused",
+        )
     rows = state.kept.rows
     state.keep(
         [

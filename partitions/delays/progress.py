@@ -119,5 +119,7 @@ def decode_progress(data: bytes) -> DeliveryProgress:
     ]
     progress = DeliveryProgress(tuple(steps))
     if NO_PROGRESS.union(progress) != progress:
-        raise ValueError("the steps of a delay topic's progress are out of order")
+        raise ValueError(
+            "the stored delivery progress of a delay topic is invalid: its steps are out of order"
+        )
     return progress

@@ -69,7 +69,9 @@ def head_length(data: bytes | bytearray) -> int:
     if line_end < 0 and len(data) >= LINE_BYTES_MAX + 2:
         raise HttpRefused(414, f"the request line has more than {LINE_BYTES_MAX} bytes")
     if end < 0 and len(data) >= HEAD_BYTES_MAX:
-        raise HttpRefused(431, f"the request has more than {HEAD_BYTES_MAX} bytes before its end")
+        raise HttpRefused(
+            431, f"the request line and headers have more than {HEAD_BYTES_MAX} bytes"
+        )
     return end + len(_END) if end >= 0 else 0
 
 
@@ -85,7 +87,9 @@ def parse(head: bytes) -> HttpRequest:
     if method != b"GET":
         raise HttpRefused(405, "only GET is supported")
     if not target.startswith(b"/"):
-        raise HttpRefused(400, "the target is not a path")
+        raise HttpRefused(
+            400, "the target in the HTTP request line is not a path that begins with /"
+        )
     fields = _headers(headers)
     if minor != b"0" and "host" not in fields:
         raise HttpRefused(400, "there is no Host header")

@@ -96,7 +96,7 @@ def find_record(
                     exact = header.base_timestamp + after
                     return header.max_timestamp if header.append_time else exact, offset
             if size < 0:
-                raise invalid("a record with a negative length")
+                raise invalid("the batch has a record with a negative length")
             at += size
     except IndexError:
         raise invalid(f"fewer records than the count {header.records_count}") from None

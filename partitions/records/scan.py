@@ -137,7 +137,7 @@ def _skip(data: bytes, at: int, least: int = -1) -> int:
     null."""
     length, at = read_varint(data, at)
     if length < least:
-        raise invalid(f"the record has the invalid length {length} inside")
+        raise invalid(f"a key, value or header of the record has the invalid length {length}")
     return at + max(length, 0)
 
 

@@ -131,6 +131,6 @@ def _check(mine: RecoveryReport, name: str, other: RecoveryReport) -> None:
         )
     if other.forced:
         raise Misconfigured(
-            f"{name}'s broker has had a forced recovery already: let this one follow it with "
-            "--follow, or two brokers continue independently"
+            f"{name}'s broker has had a forced recovery already: run this command with --follow "
+            "and that report, or the two brokers will continue as separate clusters"
         )

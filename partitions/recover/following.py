@@ -36,7 +36,10 @@ def plan_follow(here: ExaminedDirectory, report: RecoveryReport) -> Following:
     if mine.cluster_id != theirs.cluster_id:
         raise Misconfigured(f"the report belongs to cluster {theirs.cluster_id!r}, not to this one")
     if mine.replica == theirs.replica:
-        raise Misconfigured("the report is this directory's own")
+        raise Misconfigured(
+            "the report is this directory's own: --follow needs the report of the broker on "
+            "which the recovery was forced"
+        )
     if not report.forced:
         raise Misconfigured("the report has no forced recovery: there is nothing to follow")
     if mine.replica in theirs.abandoned:

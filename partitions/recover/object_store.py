@@ -15,7 +15,9 @@ from raftlog.errors import Misconfigured
 
 
 def _no_store(key: str, position: int, length: int) -> bytes:
-    raise ObjectStoreDenied("there is no object store")
+    raise ObjectStoreDenied(
+        "there is no object store configured from which tiered segments could be read"
+    )
 
 
 class Bucket(NamedTuple):

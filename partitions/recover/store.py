@@ -61,14 +61,18 @@ def saved_parts(fs: FileSystem) -> Iterator[Iterator[bytes]]:
     CorruptLog."""
     properties, overlay = read_properties(fs), OverlayFileSystem(fs)
     if not overlay.exists(WAL_DIRECTORY):
-        raise Misconfigured("this directory has no store: it was never started")
+        raise Misconfigured(
+            "this data directory has no key-value store: its broker was never started"
+        )
     found = opened(overlay, properties, WAL_SEGMENT_BYTES, (GROUP, STORE_GROUP), Random(0))
     try:
         copy = copy_of_store(ExaminedDirectory(properties, tuple(found.copies.values())))
         if copy.offline:
-            raise Misconfigured(f"this directory's copy of the store is damaged: {copy.offline}")
+            raise Misconfigured(
+                f"this directory's copy of the key-value store is damaged: {copy.offline}"
+            )
         if copy is NO_COPY:
-            raise Misconfigured("this directory has no copy of a store")
+            raise Misconfigured("this data directory has no copy of the brokers' key-value store")
         yield parts_of_log(_log(found, copy))
     finally:
         found.close(clean=False)
@@ -81,7 +85,9 @@ def recovered_state(found: Opened, copy: LocalReplica, after: Properties, wall_m
         parts: Sequence[bytes] = list(parts_of_log(_log(found, copy))) if copy.last.index else []
         saved = replayed(b"".join(parts)) if parts else StoreMachine()
     except (CannotSave, ValueError) as error:
-        raise Misconfigured(f"store: this copy cannot be recovered: {error}") from error
+        raise Misconfigured(
+            f"this directory's copy of the key-value store cannot be recovered: {error}"
+        ) from error
     new = successor(saved, wall_ms)
     if copy.group == STORE_GROUP:
         new.level = saved.level  # other brokers may run an earlier release

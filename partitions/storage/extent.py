@@ -69,8 +69,8 @@ def replay(segment: Segment, strict: int, row: CatalogRow | None = None) -> Repl
     valid, durable = min(size, begin + end), max(strict, begin)
     if valid < durable:
         raise CorruptLog(
-            f"{segment.raft_path} at byte {valid}: damaged, and durable up to byte {durable}. This "
-            "replica must not vote"
+            f"{segment.raft_path} at byte {valid}: the file is damaged here, although it had been "
+            f"durable up to byte {durable}. This replica must not vote"
         )
     segment.side_size = valid
     return Replayed(seal, terms)

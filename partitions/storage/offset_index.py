@@ -149,7 +149,10 @@ class SparseIndex:
         data is invalid."""
         count, odd = divmod(len(data), POINT_BYTES)
         if odd:
-            raise ValueError("an index record has an odd length")
+            raise ValueError(
+                f"a record of the offset index has {len(data)} bytes, which is not a multiple of "
+                f"the {POINT_BYTES} bytes of an index point"
+            )
         at = 0
         for column in (self._index, self._offset, self._position, self._max_before):
             more = array(column.typecode)

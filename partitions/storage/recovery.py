@@ -351,7 +351,9 @@ def _meta_of(starts: Sequence[Start], path: str) -> SnapshotMeta:
     try:
         return SnapshotMeta(position, decode_configuration(first.configuration))
     except ValueError as error:
-        raise CorruptLog(f"{path}: the first segment's configuration: {error}") from None
+        raise CorruptLog(
+            f"{path}: the first segment's configuration of Raft members cannot be decoded: {error}"
+        ) from None
 
 
 def _chain(starts: Sequence[Start], meta: SnapshotMeta, target: int | None) -> list[Start]:

@@ -80,7 +80,10 @@ class SnapshotReceiver:
     def _add_to_manifest(self, data: memoryview) -> memoryview:
         """Buffer the bytes of `data` that belong to the manifest, and return the rest."""
         if len(self._data) + len(data) > MANIFEST_BYTES_MAX:
-            raise PeerFault(f"a partition snapshot has at most {MANIFEST_BYTES_MAX} bytes")
+            raise PeerFault(
+                "the manifest of a received partition snapshot is too large: it may have at most "
+                f"{MANIFEST_BYTES_MAX} bytes"
+            )
         begin = len(self._data)
         self._data += data
         size = manifest_bytes(self._data) or len(self._data)
@@ -111,7 +114,10 @@ class SnapshotReceiver:
         except CorruptLog as error:
             raise PeerFault(str(error)) from None
         if received.meta != self._meta:
-            raise PeerFault(f"the snapshot is of {received.meta}, expected {self._meta}")
+            raise PeerFault(
+                f"the received partition snapshot describes itself as {received.meta}, but "
+                f"{self._meta} was expected"
+            )
         self._manifest = received
         self._data.clear()
         write = partial(_write_file, self._sync, self._paths)

@@ -79,8 +79,8 @@ class SimConsumer:
         ):
             if now < seen[partition]:
                 raise WatermarkWentBack(
-                    f"{self._topic}-{partition}: {name} {seen[partition]} was shown before, "
-                    f"node {fetched.node} says {now}"
+                    f"{self._topic}-{partition}: the {name} went back: {seen[partition]} was "
+                    f"shown before, and node {fetched.node} now reports {now}"
                 )
             seen[partition] = now
         return end

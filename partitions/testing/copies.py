@@ -59,7 +59,8 @@ def fingerprint(replica: PartitionReplica, index: int, offset: int) -> tuple[int
         if not data:
             raise Violation(
                 "unreadable-replica",
-                f"{replica.topic}-{replica.partition}: nothing to read at {offset}",
+                f"a replica of {replica.topic}-{replica.partition} has nothing to read at offset "
+                f"{offset}, which is below its high watermark",
             )
         # How an empty batch is shown depends on where this replica's files end.
         for header, batch in split_batches(data):
@@ -150,7 +151,9 @@ def check_loops(cluster: SimCluster) -> None:
     for broker in cluster.brokers.values():
         if broker.waits_for_disk:
             raise Violation(
-                "blocked-loop", f"n{broker.node} has waited for {broker.waits_for_disk[0]}"
+                "blocked-loop",
+                f"the event loop of broker n{broker.node} has waited for the disk in "
+                f"{broker.waits_for_disk[0]}",
             )
 
 
@@ -174,7 +177,7 @@ async def check_directories(cluster: SimCluster) -> None:
             if cluster.reactor.now_us() > give_up:
                 raise Violation(
                     "wrong-directories",
-                    f"n{broker.node}: groups {wanted} are assigned, there are directories of "
-                    f"{held}, and {served} run",
+                    f"broker n{broker.node} is assigned the Raft groups {wanted}, but has "
+                    f"directories for the groups {held} and runs the groups {served}",
                 )
             await cluster.sleep(_POLL_US)

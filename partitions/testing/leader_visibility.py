@@ -50,7 +50,11 @@ async def check_healed(cluster: SimCluster, topic: str, partitions: int) -> None
     give_up = cluster.reactor.now_us() + HEALED_US
     while (missed := await _missed(cluster, topic, partitions)) is not None:
         if cluster.reactor.now_us() > give_up:
-            raise Violation("slow-recovery", f"{HEALED_US / 1e6:g} s after the cut: {missed}")
+            raise Violation(
+                "slow-recovery",
+                f"the brokers still disagree about the cluster {HEALED_US / 1e6:g} s after the "
+                f"network partition ended: {missed}",
+            )
         await cluster.sleep(_POLL_US)
 
 

@@ -73,7 +73,10 @@ class BucketWatch:
         if data is not None:
             self.uploads += name.suffix == "log"
             if self._bucket.objects.get(key, data) != data:
-                raise Violation("lost-object", f"{key} is replaced by other bytes")
+                raise Violation(
+                    "lost-object",
+                    f"the object {key} is replaced by other bytes in the object store",
+                )
             if key not in self._written and self.loses():
                 self._bucket.vanished.add(key)
                 reactor = self._cluster.reactor
@@ -84,9 +87,17 @@ class BucketWatch:
         self.note_log_start(key)
         is_needed = name.end > self._starts[name.prefix]
         if is_needed and any(r.log.tier.segments.names(key) for r in self._replicas(name.prefix)):
-            raise Violation("lost-object", f"{key} is removed, and the log names it")
+            raise Violation(
+                "lost-object",
+                f"the object {key} is removed, and the log names it as a remote segment that is "
+                "still needed",
+            )
         if any(key in (each.data_key, each.index_key) for each in self._listed(name.prefix)):
-            raise Violation("lost-object", f"{key} is removed, and the manifest names it")
+            raise Violation(
+                "lost-object",
+                f"the object {key} is removed, and the manifest names it as a remote segment of "
+                "its partition",
+            )
 
     def _lose(self, key: str) -> None:
         self._bucket.objects.pop(key, None)
@@ -167,7 +178,9 @@ def _fault_of_named(bucket: MemoryBucket, replica: PartitionReplica, stored: set
         if missing := {each.data_key, each.index_key} - stored:
             if missing - bucket.vanished or replica.local_start_offset > max(each.base, log_start):
                 raise Violation(
-                    "lost-object", f"the log names {min(missing)}, which does not exist"
+                    "lost-object",
+                    f"the partition's log names the remote object {min(missing)}, which does not "
+                    "exist in the object store",
                 )
             if each.base >= replica.log.files_start:
                 return f"{min(missing)} is not uploaded again"
@@ -200,7 +213,11 @@ async def check_deleted(cluster: SimCluster) -> None:
     folders = {topic_prefix(CLUSTER_ID, topic_id) for topic_id in images[0].image.topics}
     bucket = cluster.world.bucket
     if removed := bucket.foreign - bucket.objects.keys():
-        raise Violation("lost-object", f"{min(removed)} is removed, and no broker has written it")
+        raise Violation(
+            "lost-object",
+            f"the object {min(removed)} is removed, and no broker has written it: brokers may "
+            "only delete their own objects",
+        )
     for key in sorted(bucket.objects.keys() - bucket.foreign):
         parts = key.split("/")
         if len(parts) > 3 and "/".join(parts[:2]) not in folders:

@@ -419,9 +419,13 @@ class Ownership:
         # The other cluster may be taking the folder back right now, with the next generation.
         generation = 2 + max([each.generation for each in (own, other) if each is not None])
         if not await self._replace(own, other, generation, may_remove=True):
-            raise ObjectStoreUnavailable("the controller has not confirmed the take-over")
+            raise ObjectStoreUnavailable(
+                "the controller has not confirmed the take-over of the object store by this cluster"
+            )
         await self._compare()
         if self.refusal:
-            raise ObjectStoreUnavailable("another cluster has taken over at the same time")
+            raise ObjectStoreUnavailable(
+                "another cluster has taken over the object store at the same time"
+            )
         log.warning("an operator has taken over the objects of tiered storage")
         return found._replace(is_done=True)

@@ -48,7 +48,8 @@ async def waiting_restore(around: Surroundings, folder: str) -> str:
     """
     if not await Call[bool](around.catch_up):
         raise ObjectStoreUnavailable(
-            "without a controller, it is unknown whether a restore needs objects"
+            "no controller responds, so it is unknown whether a topic that is being restored "
+            "still needs this partition's objects"
         )
     image, (cluster, topic_id, *partition) = around.image(), folder.split("/")
     for own_id in sorted(image.remote_topics.keys() & image.topics.keys()):

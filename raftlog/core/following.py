@@ -212,7 +212,10 @@ def _store(replica: RaftReplica, state: Follower, entries: tuple[Entry, ...]) ->
     # deleted. Entries up to `matched` came from this same leader, which never rewrites its log.
     if fresh[0].index <= log.last_index:
         if fresh[0].index <= state.matched:
-            raise PeerFault(f"group {replica.group}: the leader contradicts its own appends")
+            raise PeerFault(
+                f"group {replica.group}: the leader contradicts its own appends: it sent an entry "
+                "that differs from the one it sent earlier for the same index"
+            )
         replica.truncate(fresh[0].index)
     check_offset(log, fresh[0])
     for entry in fresh:

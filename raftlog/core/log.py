@@ -230,7 +230,10 @@ class RaftLog:
         """Reset the log to an empty one that starts at `position`, after the leader's snapshot has
         replaced it."""
         if position.index <= self.commit:
-            raise AssertionError(f"snapshot {position.index} not above commit {self.commit}")
+            raise AssertionError(
+                f"the log cannot restart from a snapshot at index {position.index}, which is not "
+                f"above commit index {self.commit}"
+            )
         self._begin(position)
         self.start = position
         self.commit = position.index

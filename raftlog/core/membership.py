@@ -104,7 +104,7 @@ def encode_configuration(configuration: Configuration) -> bytes:
 def decode_configuration(payload: bytes) -> Configuration:
     """Decode the payload of a CONFIG entry. Raises ValueError if it is malformed."""
     if payload[:1] != bytes((_VERSION,)):
-        raise ValueError("not a configuration of a known version")
+        raise ValueError("the data is not a configuration of Raft members in a known version")
     try:
         at = 1
         lists: list[tuple[ReplicaId, ...]] = []
@@ -112,7 +112,7 @@ def decode_configuration(payload: bytes) -> Configuration:
             members, at = _decode_members(payload, at)
             lists.append(members)
     except (struct.error, IndexError):
-        raise ValueError("a configuration ends too early") from None
+        raise ValueError("the encoded Raft configuration ends too early") from None
     if at != len(payload):
         raise ValueError(f"{len(payload) - at} bytes follow a configuration")
     return Configuration(*lists)

@@ -151,7 +151,7 @@ class Node:
         if not 0 <= term <= MAX_TERM:
             raise PeerFault(f"term {term} is outside 0..{MAX_TERM}")
         if sender == replica.me:
-            raise PeerFault(f"{sender} is this replica itself")
+            raise PeerFault(f"the sender of a Raft message, {sender}, is this replica itself")
         if isinstance(message, (VoteRequest, VoteReply)):
             self._receive_vote(sender, message)
         elif isinstance(message, (AppendReply, HeartbeatReply, SnapshotReply)):
@@ -246,7 +246,9 @@ class Node:
         """
         replica = self._replica
         if number > replica.number:
-            raise ValueError(f"Ready {number} was never handed out")
+            raise ValueError(
+                f"Ready {number} is reported as durable, but was never handed out by this Raft node"
+            )
         # `writes` is ordered by Ready number. A truncation has lowered each write's `last_index`,
         # so a sync that began before it cannot confirm the entries that were appended after it.
         last = -1

@@ -69,7 +69,10 @@ def on_reply(
     """Handle a follower's reply to a snapshot chunk: request the next chunk, or return to appends
     once the snapshot is installed."""
     if reply.index > replica.log.last_index:
-        raise PeerFault(f"snapshot reply for index {reply.index}, which does not exist")
+        raise PeerFault(
+            f"a follower sent a snapshot reply for index {reply.index}, which does not exist in "
+            "the leader's log"
+        )
     if reply.installed:
         progress.acked(reply.index, replica.log.commit, replica.now_us)
         if progress.state is ProgressState.SNAPSHOT:

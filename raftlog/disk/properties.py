@@ -194,7 +194,10 @@ def _check_recovery(properties: Properties) -> None:
     if len(properties.abandoned) > ABANDONED_MAX:
         raise ValueError(f"at most {ABANDONED_MAX} replicas can be abandoned")
     if properties.replica in properties.abandoned:
-        raise ValueError("a directory cannot be abandoned by itself")
+        raise ValueError(
+            "a data directory cannot list itself among the replicas that a forced recovery has "
+            "abandoned"
+        )
 
 
 def decode_properties(data: bytes, where: str = FILE_NAME) -> Properties:

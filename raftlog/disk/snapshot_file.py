@@ -81,7 +81,9 @@ class SnapshotWriter:
     def _append(self, file: File, parts: Sequence[bytes], last: bool) -> None:
         least = self.free_bytes_min
         if least and usable_bytes(self._fs, self._directory) - sum(map(len, parts)) < least:
-            raise OSError(errno.ENOSPC, "the rest of the disk is reserved")
+            raise OSError(
+                errno.ENOSPC, "the snapshot cannot be written: the rest of the disk is reserved"
+            )
         config_bytes = len(self._configuration)
         end = SNAPSHOT_HEADER_BYTES + config_bytes + self.data_bytes
         for part in parts:
@@ -98,7 +100,9 @@ class SnapshotWriter:
             file.pwrite([header, self._configuration, *parts], 0)
             return
         if file.size() != end:
-            raise CorruptLog(f"{self._path}: it was changed or removed while it was written")
+            raise CorruptLog(
+                f"{self._path}: the snapshot file was changed or removed while it was written"
+            )
         if parts:
             file.pwrite(parts, end)
         if last:

@@ -211,7 +211,8 @@ def _complete(log: GroupLog, known: RecoveredGroup, tail: WalTail) -> None:
     elif tail.last_index is not None or tail.entries:
         if not is_matched or tail.entries[-1].index < (tail.last_index or 0):
             raise _unproven(
-                "the replica's files do not meet the last entries of the write-ahead log"
+                "the replica's files do not meet the last entries of the write-ahead log: "
+                "entries between them are missing, or differ"
             )
     if end < known.trusted:
         raise _unproven(
@@ -233,7 +234,8 @@ def _check_uncut(fs: FileSystem, opened: FileSystem, path: str, reason: str) -> 
     """
     if cause_of(reason) is OfflineCause.CUT_BY_REPLAY:
         raise _unproven(
-            f"an earlier release may have cut the replica's files, and has said: {reason}"
+            "an earlier release may have cut the replica's files short when it took the replica "
+            f"offline for this reason: {reason}"
         )
     for name in fs.listdir(path):
         if name[0].isdigit() and _size(opened, f"{path}/{name}") < _size(fs, f"{path}/{name}"):

@@ -123,7 +123,9 @@ class TlsSession:
             self._incoming.write(data[start : start + _CHUNK_BYTES])
             at += self._read(into[at:])
         if self._outgoing.pending > CONTROL_BYTES_MAX:
-            raise ssl.SSLError("too many control messages")
+            raise ssl.SSLError(
+                "the other side of the TLS connection sent too many control messages"
+            )
         return at
 
     def _read(self, into: memoryview) -> int:

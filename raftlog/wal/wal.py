@@ -821,7 +821,8 @@ class Wal:
                 self._unsynced.popleft()
         if round_number > self._durable:
             raise ValueError(
-                f"group commit {round_number} is not durable, {self._durable} is the last"
+                f"group commit {round_number} is not durable yet: the write-ahead log is synced "
+                f"only up to group commit {self._durable}"
             )
 
     # Recycling ------------------------------------------------------------------------

@@ -163,4 +163,8 @@ def _replay(queue: ShareQueue, dry_run: bool, output: str, target: Target) -> No
             ),
         )
     if not outcome.is_complete:
-        raise Failed("further dead letters are behind an open transaction", "replay again later")
+        raise Failed(
+            "further dead letters are behind an open transaction in the dead-letter topic, and "
+            "cannot be read until it ends",
+            "replay again later",
+        )

@@ -40,7 +40,10 @@ def judge(history: Iterable[Op], *, model: str = STRICT) -> Verdict:
             seen = frozenset([each for each in read.items() if each[1] is not None])
             groups.setdefault(frozenset(read), {}).setdefault(seen, number)
     if sum(map(len, groups)) > len(frozenset().union(*groups)):
-        raise ValueError("a key is read in different groups of keys: check it as rw-register")
+        raise ValueError(
+            "a key is read in different groups of keys, but the long-fork checker needs each key "
+            "to be always read with the same others: check it as rw-register"
+        )
     found = chain(
         chain.from_iterable(map(_forks, groups.values())),
         chain.from_iterable(_unwritten(reads, writes) for reads in groups.values()),

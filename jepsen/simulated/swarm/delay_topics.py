@@ -78,7 +78,11 @@ class DelayTopicKeeper:
             except ClientError as error:
                 obstacle = str(error)
                 await self._context.pause(0.2)
-        raise Violation("unsettled", f"{self._delay_topic} goes on keeping records: {obstacle}")
+        raise Violation(
+            "unsettled",
+            f"the delay topic {self._delay_topic} still holds refused records after repeated "
+            f"retries: {obstacle}",
+        )
 
     async def _set_limit(self, limit: str | None) -> None:
         await configs.alter(

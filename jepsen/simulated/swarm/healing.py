@@ -115,7 +115,10 @@ class Healing:
             return before != [set(each.replicas) for each in self._partitions()]
 
         if await until(self._cluster, has_moved, QUIET_US):
-            raise Violation("growth-at-rest", "a healthy cluster moves replicas")
+            raise Violation(
+                "growth-at-rest",
+                "a healthy cluster moves replicas between brokers, although no fault requires it",
+            )
 
     async def _lose(self) -> None:
         if (broker := self._cluster.brokers[self._lost]).running:

@@ -88,7 +88,11 @@ class _Story:
             found = {(topic, number, each.offset): each.value for each in records}
             for record_id, value in self._promised.items():
                 if record_id[:2] == (topic, number) and found.get(record_id) != value:
-                    raise Violation("lost", f"{topic}-{number} lacks the record of {record_id[2]}")
+                    raise Violation(
+                        "lost",
+                        f"{topic}-{number} lacks the record that was acknowledged at offset "
+                        f"{record_id[2]}",
+                    )
 
 
 class RestoreDraw(NamedTuple):
@@ -251,7 +255,11 @@ class RestoreScript(_Story):
             return all(each.running and each.broker.registered for each in cluster.brokers.values())
 
         if not await until(cluster, all_serve, SETTLE_US):
-            raise Violation("ended", f"restored brokers do not serve: {cluster.world.endings}")
+            raise Violation(
+                "ended",
+                "the restored brokers do not all run and register in time; these brokers have "
+                f"exited: {cluster.world.endings}",
+            )
         await self._write(TOPIC)
         await settle(cluster, TOPIC, PARTITIONS)
         await until(
@@ -282,7 +290,11 @@ class RestoreScript(_Story):
         await cluster.sleep(5 * US)
         for _, reason in cluster.world.endings:
             if PROCEDURE not in reason:
-                raise Violation("ended", f"a restored broker does not name the procedure: {reason}")
+                raise Violation(
+                    "ended",
+                    "a broker on a restored disk has exited without telling the operator the "
+                    f"procedure for restores: {reason}",
+                )
         for broker in cluster.running():
             for other in broker.mesh.connected():
                 self._check_pair(broker, cluster.brokers[other])
@@ -304,7 +316,11 @@ class RestoreScript(_Story):
                 continue
             name = f"{mine.topic}-{mine.partition}"
             if mine.topic_id != theirs.topic_id:
-                raise Violation("divergent-replicas", f"{name} runs in a group of {theirs.topic}")
+                raise Violation(
+                    "divergent-replicas",
+                    f"two brokers use the same Raft group for different topics: one for {name}, "
+                    f"the other for {theirs.topic}",
+                )
             first = 1 + max(each.log.snapshot().position.index for each in (mine, theirs))
             offset = max(each.local_start_offset for each in (mine, theirs))
             has_leader = mine.group_handle.node.confirmed and theirs.group_handle.node.confirmed
@@ -369,7 +385,11 @@ class CloneScript(_Story):
         running = [each for each in (original, clone) if each.running]
         kept = [each for each in running if each.mesh.connected()]
         if len(kept) != 1:
-            raise Violation("ended", f"{len(kept)} of a clone and its original are in the cluster")
+            raise Violation(
+                "ended",
+                "a broker and a second process on a copy of its disk were both started, and "
+                f"{len(kept)} of them are connected to the cluster instead of exactly one",
+            )
         for broker in running:
             broker.kill()
         original.find_disk(kept[0].disk)  # Clients only reach this machine.

@@ -175,7 +175,11 @@ class SwarmRun(SimulatedRun):
                 return await client.update_features(LEVEL_FEATURE, LEVEL_MAX)
             except ClientError as error:
                 if context.healed and context.now_us() > context.changed_us + SETTLE_US:
-                    raise Violation("refused-command", f"the level stays: {error}") from error
+                    raise Violation(
+                        "refused-command",
+                        "the cluster's feature level still cannot be raised long after the last "
+                        f"fault: {error}",
+                    ) from error
             await context.pause(0.2)
 
     async def _after_reads(self) -> None:
@@ -216,7 +220,11 @@ class SwarmRun(SimulatedRun):
         due_us = context.now_us() + SETTLE_US
         while reasons := await commands.complaints(self.cluster):
             if context.now_us() > due_us:
-                raise Violation("wrong-health", f"long after the last fault: {reasons}")
+                raise Violation(
+                    "wrong-health",
+                    "the cluster still reports health problems long after the last fault: "
+                    f"{reasons}",
+                )
             await context.pause(0.5)
         self._findings.checked["health"] += 1
 

@@ -66,14 +66,26 @@ async def run_beside(cluster: SimCluster, random: Random, findings: Findings) ->
     await cluster.sleep(LAST_US)
     clone.end()
     if clone.removed:
-        raise Violation("lost-object", f"a clone has removed {clone.removed[0]}")
+        raise Violation(
+            "lost-object",
+            f"a staging clone of the cluster has removed {clone.removed[0]} from the original "
+            "cluster's object store",
+        )
     if clone.changes:
-        raise Violation("clone-writes", f"a clone has written {clone.changes[0]}")
+        raise Violation(
+            "clone-writes",
+            f"a staging clone of the cluster has written {clone.changes[0]} to the original "
+            "cluster's object store",
+        )
     await check_objects(cluster, TOPIC, 1)
     consumer = SimConsumer(client, TOPIC, 1)
     await consumer.read_to_end()
     if not {*values} <= {*consumer.values[0]}:
-        raise Violation("lost", f"{TOPIC} lacks records after a clone has run")
+        raise Violation(
+            "lost",
+            f"topic {TOPIC} lacks records after a staging clone of the cluster has run with the "
+            "same object store",
+        )
     findings.checked["staging clones"] += misuse.done
 
 

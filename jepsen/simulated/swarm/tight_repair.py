@@ -76,7 +76,9 @@ class TightRepair:
             findings.add("harmful-repair", f"after the loss of broker {self._lost}: {failures[0]}")
         elif not has_ended:
             raise Violation(
-                "unsettled", "a repair without disk space neither finishes nor reports that"
+                "unsettled",
+                "the repair of a lost broker's replicas lacks disk space, and neither finishes "
+                "nor reports the lack of space",
             )
 
     def _is_over(self) -> bool:

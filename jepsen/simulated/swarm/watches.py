@@ -59,8 +59,9 @@ class RedundancyWatch:
                     if len(nodes | replaced) < self._fewest.get(group, 0):
                         raise Violation(
                             "lowered-redundancy",
-                            f"{replica.topic}-{replica.partition} has the voters {sorted(nodes)}, "
-                            f"and was never to have fewer than {self._fewest[group]}",
+                            f"{replica.topic}-{replica.partition} has only the voters "
+                            f"{sorted(nodes)}, but must always have at least "
+                            f"{self._fewest[group]} voters",
                         )
         cluster.reactor.post_at(cluster.reactor.now_us() + LOOK_US, self._look)
 
@@ -103,4 +104,7 @@ async def _require_rest(cluster: SimCluster) -> None:
         growing = {n: size for n, size in _sizes(cluster).items() if size > growing.get(n, size)}
         if not growing:
             return
-    raise Violation("growth-at-rest", f"these keep growing: {', '.join(growing)}")
+    raise Violation(
+        "growth-at-rest",
+        f"these sizes keep growing although the cluster is idle: {', '.join(growing)}",
+    )

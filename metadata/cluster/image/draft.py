@@ -196,7 +196,9 @@ class _Draft:
 
     def stop_reserved(self, record: r.StopReserved) -> None:
         if record.number <= self._stop_reservation.number:
-            raise ImageError(f"the number of the reservation can only rise: {record}")
+            raise ImageError(
+                f"the number of the reservation for stopping a broker can only rise: {record}"
+            )
         self._stop_reservation = record
 
     def voters_set(self, record: r.VotersSet) -> None:
@@ -206,7 +208,10 @@ class _Draft:
 
     def store_initial_voters_set(self, record: r.StoreFoundersSet) -> None:
         if self._store_initial_voters:
-            raise ImageError(f"the store has initial voters already: {record}")
+            raise ImageError(
+                "the key-value store has initial voters already, and this record would set them "
+                f"again: {record}"
+            )
         self._store_initial_voters = record.founders
 
     def _broker(self, record: r.BrokerFenced | r.BrokerUnfenced | r.BrokerRemoved) -> BrokerImage:

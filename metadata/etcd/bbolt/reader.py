@@ -87,7 +87,10 @@ class DatabaseReader:
                     self._claim(number, 1)
                 waiting += reversed(children)
             else:
-                raise ValueError(f"a bucket has a page of type {kind}")
+                raise ValueError(
+                    f"the bbolt database is damaged: a bucket has a page of type {kind}, which is "
+                    "neither a branch nor a leaf"
+                )
 
     def _page(self, number: int) -> tuple[int, int, int]:
         """Return the page's start and end in the file, overflow pages included, and its kind."""
@@ -126,7 +129,9 @@ def _leaf(page: bytes, start: int, end: int) -> Iterator[tuple[int, bytes, bytes
         key = element + offset
         value = key + key_bytes
         if key < free or value + value_bytes > end:
-            raise ValueError("the pairs of a page overlap, or are larger than the page")
+            raise ValueError(
+                "the key-value pairs of a bbolt page overlap, or are larger than the page"
+            )
         free = value + value_bytes
         yield flags, page[key:value], page[value:free]
         element += LEAF.size

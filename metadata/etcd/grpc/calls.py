@@ -102,7 +102,11 @@ class GrpcCalls:
         for call in self.open.values():
             call.window += change
             if call.window > WINDOW_MAX:
-                raise Http2ProtocolError(Http2ErrorCode.FLOW_CONTROL_ERROR, "a window is too large")
+                raise Http2ProtocolError(
+                    Http2ErrorCode.FLOW_CONTROL_ERROR,
+                    "a stream's flow-control window is too large after the client changed "
+                    "INITIAL_WINDOW_SIZE",
+                )
             self.output.resume(call)
 
     def lost(self) -> None:

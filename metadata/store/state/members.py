@@ -61,7 +61,9 @@ class MemberList:
         `address` starts for the first time. Raises NotAMember if no member was added there."""
         expected = self.expected(address)
         if expected is None:
-            raise NotAMember(f"no new member was added at {address}")
+            raise NotAMember(
+                f"the member cannot join the key-value store: no new member was added at {address}"
+            )
         joined = expected._replace(directory=directory)
         self.listed = tuple([joined if m is expected else m for m in self.listed])
 

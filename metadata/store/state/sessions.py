@@ -86,7 +86,9 @@ class SessionTable:
         known, answers = self._open.get(session, (number + 1, {}))
         if number not in answers:
             raise SessionExpired(
-                f"session {session} is of a former feature level", int(number >= known)
+                f"session {session} has expired: it was opened at a former feature level of the "
+                "store",
+                int(number >= known),
             )
         return answers[number]
 
@@ -115,7 +117,10 @@ class SessionTable:
             known = arrived
         self._open[session] = (known, answers)
         if number < known:
-            raise InvalidRequest(f"write {number} of session {session} was answered before")
+            raise InvalidRequest(
+                f"write {number} of session {session} was answered before, and the client has "
+                "confirmed that, so it cannot be retried"
+            )
         if number not in answers:
             answers[number] = answer = apply()
             self._keep(session, answer)

@@ -345,7 +345,8 @@ def encode(content: Struct) -> bytes:
         msgspec.json.decode(text, type=type(content))
     except ValueError as error:
         raise CopyRefused(
-            f"this state is not saved, because it could not be read back: {error}"
+            "the backup's description of the cluster is not saved, because it could not be read "
+            f"back: {error}"
         ) from error
     return zlib.compress(text, wbits=_GZIP)
 

@@ -200,7 +200,9 @@ async def _look_for_accidents(
     if grave:
         as_it_is = f"--time {iso(plan.point.description.taken_ms)} takes the newest state as it is"
         if not _has_records(plan.description.topics, plan):
-            raise CopyRefused(f"there would be no records, because {grave[0]}; {as_it_is}")
+            raise CopyRefused(
+                f"after this restore there would be no records, because {grave[0]}; {as_it_is}"
+            )
         plan.notices.append(as_it_is)
 
 

@@ -70,7 +70,9 @@ class _Failed:
     failure."""
 
     def respond(self, message: bytes) -> Authenticated:
-        raise SaslFailed("the authentication has failed before")
+        raise SaslFailed(
+            "the authentication has failed before on this connection, which gets no second attempt"
+        )
 
 
 _FAILED = _Failed()

@@ -60,7 +60,7 @@ class GssapiExchange:
             if answer or not self._context.complete:
                 return answer
         elif message:
-            raise SaslFailed("the message is malformed")
+            raise SaslFailed("the client's GSSAPI message is malformed")
         self._offered = True
         return self._context.wrap(NO_PROTECTION)
 

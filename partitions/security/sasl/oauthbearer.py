@@ -31,7 +31,7 @@ class OauthBearerExchange:
         found = _MESSAGE.fullmatch(message)
         token = None if found is None else _TOKEN.search(found["pairs"])
         if found is None or token is None:
-            raise SaslFailed("the message is malformed")
+            raise SaslFailed("the client's OAUTHBEARER message is malformed")
         accepted = self._check(token[1])
         if found["acts_as"] not in (None, accepted.user.encode()):
             raise SaslFailed(ACTS_AS, accepted.user)

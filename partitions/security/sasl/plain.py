@@ -18,7 +18,7 @@ def user_and_password(message: bytes) -> tuple[str, bytes]:
     asks to act as another user."""
     parts = message.split(b"\0")
     if len(parts) != 3 or any(len(part) > NAME_BYTES_MAX for part in parts):
-        raise SaslFailed("the message is malformed")
+        raise SaslFailed("the client's PLAIN message is malformed")
     acts_as, name, password = parts
     user = name.decode(errors="replace")
     if acts_as not in (b"", name):

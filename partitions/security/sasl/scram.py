@@ -148,5 +148,5 @@ def _decoded(text: str) -> bytes:
 def _unescaped(name: str) -> str:
     """Decode a SCRAM user name, in which `=2C` stands for a comma and `=3D` for an equals sign."""
     if re.search(r"=(?!2C|3D)", name):
-        raise SaslFailed("the name is malformed")
+        raise SaslFailed("the SCRAM user name is malformed")
     return name.replace("=2C", ",").replace("=3D", "=")

@@ -118,7 +118,10 @@ class CompactedFile(BatchFile):
             at += int.from_bytes(header[8:12]) + LENGTH_PREFIX_BYTES
             count += 1
         if at != stop or found != checksum:
-            raise self.corrupt(stop, "a batch header before this byte has changed")
+            raise self.corrupt(
+                stop,
+                "a batch header before this byte has changed since the compacted file was written",
+            )
         return count
 
     def batch_at(self, position: int) -> FilePosition:

@@ -75,7 +75,10 @@ class FileReceiver:
     def _end(self) -> None:
         segment, index = self._missing.pop(), self._batches.index
         if not self._missing and self._batches.end != segment.end:
-            raise PeerFault(f"a partition snapshot has no batch before offset {segment.end}")
+            raise PeerFault(
+                f"the batches of a received partition snapshot end at offset {self._batches.end}, "
+                f"but its last compacted file should end at offset {segment.end}"
+            )
         self._write(index_name(self._name), index.encode(), 0)
         self._complete.append(segment._replace(name=self._name, max_timestamp=index.max_timestamp))
 

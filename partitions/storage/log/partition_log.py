@@ -733,7 +733,10 @@ class PartitionLog:
         call.
         """
         if first <= self._meta.position.index:
-            raise ValueError(f"{self.path}: cannot cut at {first}, at or below the snapshot")
+            raise ValueError(
+                f"{self.path}: cannot truncate the log at entry {first}, which is at or below the "
+                "snapshot"
+            )
         self.producers.forget_unwritten()
         if first > self._segments[-1].last_index:
             return

@@ -127,7 +127,10 @@ class RemoteIndexPage:
         self.prefix = data[prefix_at : self._rows_at].decode("ascii")
         self.count, odd = divmod(len(data) - self._rows_at, _ROW.size)
         if odd or not 0 < self.count <= PAGE_ROWS or not is_key(self.prefix):
-            raise ValueError("a list of remote segments has no whole rows, or an invalid folder")
+            raise ValueError(
+                "a stored list of remote segments is malformed: it has a partial row, no rows or "
+                "too many, or an invalid folder name"
+            )
         self.base, self.end = self.row(0).base, self.row(self.count - 1).end
 
     def row(self, number: int) -> RemoteSegment:
@@ -146,9 +149,15 @@ class RemoteIndexPage:
 
 def _check(segments: Sequence[RemoteSegment]) -> None:
     if not 0 < len(segments) <= PAGE_ROWS or any(each.base >= each.end for each in segments):
-        raise ValueError(f"a page has 1 to {PAGE_ROWS} remote segments, each with offsets")
+        raise ValueError(
+            f"a page of the list of remote segments must have 1 to {PAGE_ROWS} segments, and each "
+            "must cover at least one offset"
+        )
     if any((a.prefix, a.end) != (b.prefix, b.base) for a, b in pairwise(segments)):
-        raise ValueError("the remote segments of a page do not follow each other in one folder")
+        raise ValueError(
+            "the remote segments in one page of their list must have consecutive offsets and the "
+            "same folder, but do not follow each other in that way"
+        )
 
 
 def encode_page(segments: Sequence[RemoteSegment]) -> bytes:

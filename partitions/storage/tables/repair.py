@@ -202,7 +202,8 @@ def _fill(size: int, choice: Sequence[IndexPoint]) -> list[Points]:
     count = (size - records * FRAME_BYTES) // POINT_BYTES
     if count < 0:
         raise CorruptLog(
-            f"{size} damaged bytes of a sidecar file cannot have been index entries. {ADVICE}"
+            f"a segment's sidecar file cannot be repaired: its {size} damaged bytes cannot have "
+            f"been index entries, the only part that can be rebuilt. {ADVICE}"
         )
     points = SparseIndex()
     for number in range(count):

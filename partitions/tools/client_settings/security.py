@@ -292,5 +292,7 @@ def _assertion(given: Mapping[str, str]) -> str:
         return jwt.encode(header, {**template.get("payload", {}), **claims}, key)
     except (errors.JoseError, ValueError, TypeError, AttributeError) as error:
         raise _wrong(
-            name, f"no assertion can be signed with it and the template: {error}"
+            name,
+            "no assertion can be signed for OAuth with this private key and the assertion "
+            f"template: {error}",
         ) from error

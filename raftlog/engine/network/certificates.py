@@ -63,7 +63,9 @@ def parse_certificate(der: bytes) -> Certificate:
         expires = _time(kind, end.decode("ascii"))
         return Certificate(_name(subject[2]), expires, self_signed=issuer[1] == subject[1])
     except (IndexError, StopIteration) as error:
-        raise ValueError("not a certificate") from error
+        raise ValueError(
+            "the data is not a certificate in DER format: a field is missing"
+        ) from error
 
 
 def _elements(data: bytes) -> Iterator[tuple[int, bytes, bytes]]:
@@ -77,7 +79,7 @@ def _elements(data: bytes) -> Iterator[tuple[int, bytes, bytes]]:
             size = int.from_bytes(data[at : at + digits], "big")
             at += digits
         if at + size > len(data):
-            raise ValueError("not a certificate")
+            raise ValueError("the data is not a certificate in DER format: an element is cut short")
         yield kind, data[begin : at + size], data[at : at + size]
         at += size
 

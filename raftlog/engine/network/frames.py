@@ -57,7 +57,10 @@ def decode_round(frame: memoryview) -> int:
     """Decode a ROUND frame, given without its length prefix, and return the number of the last
     durable group commit in its sender's write-ahead log. Raises PeerFault if the size is wrong."""
     if len(frame) != 2 + _ROUND_BODY.size:
-        raise PeerFault("the number of a group commit does not fill its frame")
+        raise PeerFault(
+            f"a peer's frame with the number of a group commit has the wrong size, {len(frame)} "
+            "bytes"
+        )
     number: int = _ROUND_BODY.unpack_from(frame, 2)[0]
     return number
 
@@ -90,7 +93,10 @@ def kind(frame: memoryview) -> int:
     if type_ < _FIRST_OWN_TYPE:
         return RAFT
     if frame[0] != VERSION or type_ > TIMELINES:
-        raise PeerFault(f"frame of version {frame[0]} and type {type_}; this node knows neither")
+        raise PeerFault(
+            f"a peer sent a frame of version {frame[0]} and type {type_}, a combination that this "
+            "node does not know"
+        )
     return type_
 
 

@@ -303,7 +303,9 @@ def check_hello(mine: Hello, theirs: Hello, dialled_node: int | None) -> None:
     if theirs.connection_kind not in (CONTROL, BULK) or (
         dialled_node is not None and theirs.connection_kind != mine.connection_kind
     ):
-        raise PeerFault("hello names an unknown kind of connection")
+        raise PeerFault(
+            "the peer's hello names an unknown kind of connection, or another kind than was dialled"
+        )
     low, high = theirs.versions
     if low > PROTOCOL_MAX or high < PROTOCOL_MIN:
         raise PeerFault(

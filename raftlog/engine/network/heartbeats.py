@@ -187,5 +187,8 @@ def decode_offline(body: Buffer) -> tuple[bool, list[int]]:
     """Decode a frame that lists a peer's offline groups. Return whether it replaces the earlier
     list (rather than continuing it), and the group ids."""
     if len(body) % _GROUP.size != 1 or len(body) > 1 + OFFLINE_MAX * _GROUP.size:
-        raise PeerFault("a list of offline groups does not fill its frame")
+        raise PeerFault(
+            "a peer's list of offline groups does not fill its frame exactly, or has too many "
+            "groups"
+        )
     return bool(body[0]), [group for (group,) in _GROUP.iter_unpack(memoryview(body)[1:])]

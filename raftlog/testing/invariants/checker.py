@@ -107,7 +107,8 @@ class InvariantChecker:
             if commit < seen.commit:
                 raise Violation(
                     "commit is monotonic",
-                    f"n{subject.id.node} goes from {seen.commit} back to {commit}",
+                    f"the commit index of n{subject.id.node} goes from {seen.commit} back to "
+                    f"{commit}",
                 )
             if commit > self.history.commit:
                 self._commits(subject, commit, led_before or role is Role.LEADER)
@@ -135,7 +136,11 @@ class InvariantChecker:
             else:
                 previous = visible.term_at(before)
             if previous is None:
-                raise Violation("the log has no gap", f"n{subject.id.node} writes {before + 1}")
+                raise Violation(
+                    "the log has no gap",
+                    f"n{subject.id.node} writes entry {before + 1}, but its log lacks entry "
+                    f"{before}",
+                )
             self.history.written(subject.id.node, previous, ready.entries)
         if ready.hard_state is not None:
             self.promises.wrote(subject.id, visible.hard_state, ready.hard_state)
@@ -150,7 +155,8 @@ class InvariantChecker:
         if not entries or entries[-1].index != commit:
             raise Violation(
                 "snapshot <= applied <= committed <= last",
-                f"n{subject.id.node} calls {commit} committed and holds {entries[-1:]}",
+                f"n{subject.id.node} reports commit index {commit}, but the entries that it is "
+                f"about to apply end with {entries[-1:]}",
             )
         self.history.check_committed(subject.id.node, entries)
 
@@ -164,19 +170,22 @@ class InvariantChecker:
         if not snapshot <= applied <= commit <= last or last != node.last_index:
             raise Violation(
                 "snapshot <= applied <= committed <= last",
-                f"n{subject.id.node}: {snapshot} {applied} {commit} {last},"
-                f" the core's last is {node.last_index}",
+                f"n{subject.id.node} has snapshot index {snapshot}, applied index {applied}, "
+                f"commit index {commit} and last index {last}; its Raft core has last index "
+                f"{node.last_index}",
             )
         high_watermark, ends_at = node.commit_offset, self.history.committed[commit].end
         if high_watermark != ends_at:
             raise Violation(
                 "the high watermark is the end of what is committed",
-                f"n{subject.id.node}: {high_watermark} at commit {commit}, which ends at {ends_at}",
+                f"n{subject.id.node} has high watermark {high_watermark}, but its last committed "
+                f"entry, {commit}, ends at offset {ends_at}",
             )
         if subject.log.last() != end:
             raise Violation(
                 "the log is what was written to it",
-                f"n{subject.id.node}: {subject.log.last()}, not {end}",
+                f"the log of n{subject.id.node} ends at {subject.log.last()}, but the entries "
+                f"written to it end at {end}",
             )
         if node.next_offset != end.offset:
             raise Violation(
@@ -211,7 +220,8 @@ class InvariantChecker:
         seen = subject.seen
         if term < seen.term:
             raise Violation(
-                "term is monotonic", f"n{subject.id.node} goes from {seen.term} back to {term}"
+                "term is monotonic",
+                f"the term of n{subject.id.node} goes from {seen.term} back to {term}",
             )
         if role is Role.LEADER:
             self.history.elected(term, subject.id, subject.incarnation)
@@ -276,7 +286,10 @@ class InvariantChecker:
         term = visible.term_at(commit)
         who = f"n{subject.id.node}"
         if not led:
-            raise Violation("only a leader commits", f"{who} commits {commit}, it is {node.role!r}")
+            raise Violation(
+                "only a leader commits",
+                f"{who} commits entry {commit} although its role is {node.role!r}",
+            )
         if term != node.term:
             raise Violation(
                 "a leader counts only entries of its own term",
@@ -328,7 +341,8 @@ class InvariantChecker:
             if not ends if old.outgoing else new.outgoing != wanted:
                 raise Violation(
                     "voters change jointly",
-                    f"n{subject.id.node}: from {_brief(old)} to {_brief(new)}",
+                    f"n{subject.id.node} changes the configuration from {_brief(old)} to "
+                    f"{_brief(new)}, which is not a valid step of joint consensus",
                 )
 
     def _holds(self, replica: ReplicaId, index: int, term: int) -> bool:
@@ -349,8 +363,9 @@ class InvariantChecker:
             if match > said:
                 raise Violation(
                     "match rests on acknowledgements of the leader's own term",
-                    f"n{subject.id.node} believes n{follower.node} matches {match} in term"
-                    f" {subject.node.term}, acknowledged in it was {said}",
+                    f"leader n{subject.id.node} has match index {match} for n{follower.node} in "
+                    f"term {subject.node.term}, but in that term the follower acknowledged only "
+                    f"index {said}",
                 )
             if theirs.hard_state.term > subject.node.term:
                 continue  # deposed without knowing it: its followers may have truncated their logs
@@ -370,21 +385,28 @@ class InvariantChecker:
         if any(at >= first for at, _ in visible.configurations()):
             self.probes["configuration rolled back"] += 1
         if node.role is Role.LEADER and seen.role is Role.LEADER:
-            raise Violation("a leader only appends", f"{who} leads and cuts at {first}")
+            raise Violation(
+                "a leader only appends",
+                f"{who} truncates its log at index {first} while it is the leader",
+            )
         if first <= subject.applied:
             raise Violation(
                 "committed entries never change",
-                f"{who} cuts at {first}, it has applied {subject.applied}",
+                f"{who} truncates its log at index {first}, but has applied the entries up to "
+                f"{subject.applied}",
             )
         if self.promises.acknowledged(subject.id, node.term) >= first:
             raise Violation(
                 "a matching suffix is never cut",
-                f"{who} cuts at {first} what it acknowledged in the same term {node.term}",
+                f"{who} truncates its log at index {first}, and so removes entries that it "
+                f"acknowledged in the current term {node.term}",
             )
         replaced = visible.term_at(first)
         if ready.entries and ready.entries[0][:2] == (first, replaced):
             raise Violation(
-                "a matching suffix is never cut", f"{who} cuts {first}/{replaced} and rewrites it"
+                "a matching suffix is never cut",
+                f"{who} removes entry {first} of term {replaced} from its log, and writes the "
+                "same entry again",
             )
 
 

@@ -113,7 +113,8 @@ class RunHistory:
         if leader_term < self._commit_terms[-1]:
             raise Violation(
                 "leader completeness",
-                f"a leader of {leader_term} commits after one of {self._commit_terms[-1]}",
+                f"the leader of term {leader_term} commits entries after the leader of the later "
+                f"term {self._commit_terms[-1]} has done so",
             )
         for entry in entries:
             if entry.index != len(self.committed):
@@ -127,14 +128,16 @@ class RunHistory:
         if entries and entries[-1].index >= len(committed):
             raise Violation(
                 "only what is committed is applied",
-                f"n{node} takes {entries[-1].index} for committed, {self.commit} is the last",
+                f"n{node} treats entry {entries[-1].index} as committed, but the last committed "
+                f"entry is {self.commit}",
             )
         for entry in entries:
             known = committed[entry.index]
             if known.term != entry.term or known.checksum != crc32(entry.payload):
                 raise Violation(
                     "committed entries never change",
-                    f"n{node} has {entry.index}/{entry.term}, committed was {known}",
+                    f"entry {entry.index} of n{node}, of term {entry.term}, differs from the "
+                    f"entry that was committed at that index, {known}",
                 )
 
     def applied(self, node: int, index: int, digest: int, next_offset: int) -> None:
@@ -143,6 +146,7 @@ class RunHistory:
         if known != (digest, next_offset):
             raise Violation(
                 "equal state at equal index",
-                f"n{node} at {index}: digest {digest:08x} offset {next_offset},"
-                f" another had {known[0]:08x} {known[1]}",
+                f"after applying entry {index}, n{node} has state digest {digest:08x} and next "
+                f"offset {next_offset}, but another replica had digest {known[0]:08x} and next "
+                f"offset {known[1]}",
             )

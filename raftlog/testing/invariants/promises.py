@@ -62,7 +62,8 @@ class Promises:
         term."""
         if after.term < before.term:
             raise Violation(
-                "term is monotonic", f"n{replica.node} writes {after.term} after {before.term}"
+                "term is monotonic",
+                f"n{replica.node} stores term {after.term} after it has stored term {before.term}",
             )
         if after.term == before.term and before.vote not in (None, after.vote):
             raise Violation(
@@ -76,7 +77,8 @@ class Promises:
         if state.term < said:
             raise Violation(
                 "term is monotonic",
-                f"n{replica.node} restarts in term {state.term}, it has spoken in term {said}",
+                f"n{replica.node} restarts in term {state.term}, but had sent messages in the "
+                f"later term {said}",
             )
         cast = self._votes.get((replica, state.term))
         if cast is not None and cast != state.vote:
@@ -124,7 +126,8 @@ class Promises:
         if durable.last_index < index:
             raise Violation(
                 "nothing is acknowledged before it is durable",
-                f"n{replica.node} acknowledges {index}, durable is {durable.last_index}",
+                f"n{replica.node} acknowledges entry {index}, but its log is durable only up to "
+                f"entry {durable.last_index}",
             )
         if index > self.acknowledged(replica, term):
             self._acknowledged[replica, term] = index
@@ -132,14 +135,21 @@ class Promises:
         if entry_term is not None and entry_term > term:
             raise Violation(
                 "an acknowledgement is about its own term's log",
-                f"n{replica.node} acknowledges {index}/{entry_term} to a leader of {term}",
+                f"n{replica.node} acknowledges entry {index} of term {entry_term} to the leader "
+                f"of the earlier term {term}",
             )
 
     def _leads(self, replica: ReplicaId, durable: Image, term: int) -> None:
         known = self._history.leaders.get(term)
         if known is None or known[0] != replica:
             raise Violation(
-                "only the leader speaks for its term", f"n{replica.node} leads term {term}"
+                "only the leader speaks for its term",
+                f"n{replica.node} sends a leader's message in term {term}, in which it was not "
+                "elected",
             )
         if durable.hard_state.term == term and durable.hard_state.vote != replica:
-            raise Violation("one vote per term", f"n{replica.node} leads {term} without its vote")
+            raise Violation(
+                "one vote per term",
+                f"n{replica.node} leads term {term}, but has not stored a vote for itself in that "
+                "term",
+            )

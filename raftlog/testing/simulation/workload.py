@@ -64,8 +64,8 @@ class OperationHistory:
             what = "was written at" if operation.span else "saw a list of length"
             raise Violation(
                 "linearizable",
-                f"operation {operation.id} {what} {base}; before it began the list had"
-                f" {operation.floor}",
+                f"operation {operation.id} {what} {base}, but the replicated list already had "
+                f"{operation.floor} items before the operation began",
             )
         self.longest = max(self.longest, operation.end)
 
@@ -81,7 +81,11 @@ class OperationHistory:
             if operation is None or not operation.span:
                 raise Violation("no phantom", f"operation {number} was never written")
             if operation.outcome == "fail":
-                raise Violation("no phantom", f"operation {number} failed and is in the list")
+                raise Violation(
+                    "no phantom",
+                    f"write operation {number} was reported as failed, but its value is in the "
+                    "replicated list",
+                )
             if count != operation.span:
                 raise Violation("no phantom", f"operation {number} is there {count} times")
         for operation in self.operations.values():
@@ -94,8 +98,9 @@ class OperationHistory:
         if list(final[base : operation.end]) != [operation.id] * operation.span:
             raise Violation(
                 "no acknowledged write is lost",
-                f"operation {operation.id} was acknowledged at {base},"
-                f" there is {list(final[base : operation.end])}",
+                f"write operation {operation.id} was acknowledged at position {base} of the "
+                f"replicated list, but the final list has {list(final[base : operation.end])} "
+                "there",
             )
 
 

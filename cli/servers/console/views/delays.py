@@ -153,7 +153,11 @@ def _retried(rows: Sequence[Data], topic: str) -> Done:
             409,
         )
     if not delivered:
-        raise ViewRefused("No such record is kept: it was retried or dropped before.", 409)
+        raise ViewRefused(
+            "No such record is kept among the delay topic's refused records: it was retried or "
+            "dropped before.",
+            409,
+        )
     return Done(said, url("/topics/{}/delayed", topic))
 
 

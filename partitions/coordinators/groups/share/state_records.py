@@ -179,5 +179,8 @@ def decode_value(data: bytes) -> ShareSnapshot:
 
 def _batch(value: schema.StateBatch) -> StateBatch:
     if value.state not in RecordState._value2member_map_:
-        raise BadRecord(f"records have the unknown state {value.state}: a newer release wrote it")
+        raise BadRecord(
+            f"a share group's stored records have the unknown state {value.state}: a newer "
+            "release wrote it"
+        )
     return StateBatch(value.first, value.last, RecordState(value.state), value.deliveries)

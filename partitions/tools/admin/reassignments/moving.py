@@ -148,8 +148,9 @@ def replacing(
     held = {partition: nodes for partition, nodes in there.replicas.items() if broker in nodes}
     if any(successor in nodes for nodes in held.values()):
         raise Failed(
-            f"broker {successor} has replicas of the same partitions: `quorate broker decommission "
-            f"{broker:d}` distributes them over all brokers"
+            f"broker {successor} has replicas of the same partitions as broker {broker}, so it "
+            f"cannot replace that broker: `quorate broker decommission {broker:d}` distributes "
+            "them over all brokers"
         )
     return {
         partition: [successor if node == broker else node for node in nodes]
