@@ -32,12 +32,14 @@ class Requests:
     """This compares the result of each successful operation with its invocation."""
 
     def __init__(self, answers: Mapping[str, Answers]) -> None:
-        """`answers` has a test for each operation name. Operations without one are not compared."""
+        """`answers` maps an operation's name to a predicate that says whether a result matches its
+        request. Operations without a predicate are not checked."""
         self._answers = answers
         self._asked: dict[int | str, Any] = {}
         self._wrong: list[str] = []
         self.count = 0
-        """This counts the results that did not answer their request."""
+        """This counts the successful operations whose result does not match their request, such as
+        a read that returns another key."""
 
     def read(self, history: Iterable[Op]) -> None:
         """Check the next lines of the history. A request or result of None is not compared."""

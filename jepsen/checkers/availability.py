@@ -28,13 +28,14 @@ that polls `queue.IDLE_POLLS_MAX` times for lost records."""
 PENDING_S: Final = 1
 """A write that has not completed counts as failed after this many seconds."""
 IDLE_S: Final = 1
-"""Clients have moved on from a key if they write others, and skip it for this many seconds."""
+"""Clients count as having given up on a key once they have written only other keys for this many
+seconds. The time in which nobody tries that key does not count as an outage."""
 
 
 class Row(NamedTuple):
-    """This is one row of the availability report: the longest outage of any key during a set of
-    simultaneous faults, and after their heal. A duration of None means that writes did not
-    recover."""
+    """This is one line in a test report's table of outages: the longest time for which any key
+    accepted no write during a set of simultaneous faults, and after their heal. A duration of None
+    means that writes did not recover."""
 
     fault: str
     whom: str
@@ -82,7 +83,8 @@ class _WritesSince:
         self.attempts: dict[Hashable, Op] = {}
         """This has the invocation of each key's last failed write."""
         self._longest_gap = 0
-        """This is the longest time for which clients tried a key between two successful writes."""
+        """This is the longest outage, in nanoseconds, of a key that had already accepted a write:
+        the time for which clients then tried to write it without success."""
         self._failures: dict[Hashable, _Failures] = {}
         """This maps each key to its current series of consecutive failed writes. A series ends with
         a success, or when the clients stop trying that key and write others."""
@@ -114,7 +116,8 @@ class _WritesSince:
         self._note_gap(key, min(failures.begun, begun) if failures else begun, ended)
 
     def fail(self, invoke: Op, keys: list[Hashable], ended: int) -> None:
-        """Add a write that has completed without success, or is overdue."""
+        """Count a write of these keys toward their outages, because it has completed without
+        success, or has been pending for too long."""
         begun = max(invoke.time, self._moment)
         for key in dict.fromkeys(keys):
             if key in self._failures:
@@ -161,12 +164,16 @@ class _WritesSince:
         }
 
     def _note_gap(self, key: Hashable, tried: int, until: int) -> None:
-        """Record the time without successful writes of a key."""
+        """Update the longest outage with one in which clients tried in vain to write `key`, from
+        the time `tried` to the time `until`. It counts only if the key had accepted a write
+        before."""
         if key in self._took_last:
             self._longest_gap = max(self._longest_gap, until - max(tried, self._took_last[key]))
 
     def seconds(self) -> float | None:
-        """Return the seconds until every key accepted a write, or None if some key never did."""
+        """Return the longest time, in seconds, for which clients had to try a key until it first
+        accepted a write, or until they moved on to other keys. Return None if some key never
+        recovered."""
         if not self._took or self.failing().keys() - self._took.keys():
             return None
         longest = max(took - self._tried[key] for key, took in self._took.items())
@@ -198,8 +205,8 @@ class _FaultSet:
     healed: _WritesSince | None = None
 
     def end(self, now: int) -> None:
-        """Stop measuring the write outage that these faults cause, and store its length. Call this
-        when the nemesis begins to heal them."""
+        """Stop measuring the write outage caused by a set of simultaneous faults, and store its
+        length. Call this when the nemesis begins to heal them."""
         if self.since is not None:
             self.without_writes_s = self.since.longest_s(now)
             self.since = None
@@ -229,7 +236,7 @@ class Recovery:
         self._now = 0
 
     def read(self, history: Iterable[Op]) -> None:
-        """Process the next lines of the history."""
+        """Update the measured write outages with the next operations and faults of a history."""
         open_, current = self._open, self._current()
         for op in history:
             type_, process, f, value, time, _ = op

@@ -19,7 +19,8 @@ from jepsen.histories.operation import INVOKE, OK, Op, named
 
 
 def judge(history: Iterable[Op], total: int | None = None, *, overdrafts: bool = False) -> Verdict:
-    """Check that every read sums to the total. Balances may be negative only with `overdrafts`."""
+    """Check that in every read the balances of all accounts sum to `total`, which by default is
+    taken from the history. Balances may be negative only with `overdrafts`."""
     reads, opened = list[Op](), dict[Any, int]()
     transfers = shown = 0  # all that succeeded, and those before the last change of the balances
     for op in history:

@@ -49,40 +49,47 @@ def judge(history: Iterable[Op], shift: int, *, once: bool = False) -> Verdict:
 
 
 class _Seen:
-    """This collects what a history's sends, copies and polls show about each log."""
+    """This collects what a history's sends, polls and `copy` operations (consume, then produce to
+    another partition) show about each partition."""
 
     def __init__(self, history: Iterable[Op]) -> None:
         self.sent: defaultdict[int, dict[Any, Op]] = defaultdict(dict)
-        """This maps a key and a value to the invocation of its send, unless that send failed."""
+        """This maps a partition and a record's value to the invocation of the record's send, unless
+        that send failed."""
         self.early: dict[tuple[int, Any], Op] = {}
-        """This has the first operation that saw each key and value before a send of it had
-        completed."""
+        """This maps a partition and a record's value to the first operation that saw the record
+        there before any send of it had completed."""
         self.told: defaultdict[int, dict[int, Any]] = defaultdict(dict)
-        """This maps a key and a value to the offset with which its send was acknowledged."""
+        """This maps a partition and a record's value to the offset with which the record's send was
+        acknowledged."""
         self.logs: defaultdict[int, dict[int, Any]] = defaultdict(dict)
-        """This maps a key and an offset to the value that the final read polled there."""
+        """This maps a partition and an offset to the value that was polled there when all
+        partitions were read at the end of the test."""
         self.copiers: dict[tuple[int, Any], int] = {}
-        """This counts the successful copy operations that polled each key and value."""
+        """For each partition and record value, this counts the successful `copy` operations
+        (consume, then produce to another partition) that polled the record."""
         self.unknown = 0
         """This counts the `copy` operations with an unknown outcome. The history does not show
         which records they polled, so each may have added one more copy of any record."""
         self.known: defaultdict[int, dict[int, Any]] = defaultdict(dict)
-        """This maps a key and an offset to the value that a successful send or poll had there."""
+        """This maps a partition and an offset to the value that a successful send or poll saw
+        there."""
         self.found: list[Found] = []
         """This collects the anomalies that show within a single operation."""
         self.last_poll: Mention | None = None
         self._next: defaultdict[int | str, dict[int, int]] = defaultdict(dict)
-        """This has the offset that each process should poll next from each key."""
+        """This maps each client process and partition to the offset that the process should poll
+        next."""
         self._taken: set[tuple[int, int]] = set()
-        """This has the key and offset of every acknowledged send."""
+        """This has the partition and offset of every acknowledged send."""
         self._idle: dict[int | str, bool] = {}
         """This records for each process whether its last poll succeeded without records."""
         for _, _, _, invoke, end in spans(history):
             self._observe(invoke, end)
 
     def complete(self) -> bool:
-        """Return whether the final read is over: it reached every known record, or polled
-        nothing."""
+        """Return whether the reading of all partitions at the end of the test is over: it has
+        reached every known record, or some process's last poll returned nothing."""
         ends = {key: max(known) for key, known in self.known.items() if known}
         reached = all(max(self.logs[key], default=-1) >= end for key, end in ends.items())
         return reached or any(self._idle.values())
@@ -110,7 +117,8 @@ class _Seen:
             self.unknown += 1
 
     def _work(self, invoke: Op, end: Op) -> None:
-        """Process a successful send or copy."""
+        """Take note of the records that a successful `send` or `copy` (consume, then produce to
+        another partition) has sent and polled."""
         for part in end.value:
             if part[0] == SEND:
                 key, (offset, sent) = part[1], part[2]
@@ -153,7 +161,8 @@ class _Seen:
 
 
 class _Pair:
-    """This compares one log with its copy. Iterating over it yields the anomalies."""
+    """This compares a source partition with the target partition to which clients have copied its
+    records. Iterating over it yields the anomalies."""
 
     def __init__(self, seen: _Seen, key: int, shift: int, once: bool) -> None:
         self._seen = seen
@@ -164,7 +173,8 @@ class _Pair:
         self.place = {value: position for position, value in enumerate(source)}
         self.target = [value for _, value in sorted(seen.logs[key + shift].items())]
         self.copies = dict.fromkeys(value for value in self.target if value in self.place)
-        """This has the source's values that were copied, in the order of their first copies."""
+        """This has the values of the source partition's records that were found in the target
+        partition, in the order of their first appearance there."""
         self._complete = seen.complete()
         told = seen.told[key + shift] if self._complete else ()
         copied = (self.place[value] for value in (*self.copies, *told) if value in self.place)
@@ -188,7 +198,8 @@ class _Pair:
             yield name, said
 
     def _is_early(self, key: int, value: Any) -> bool:
-        """Return whether the value was seen in this log before its send to the source began."""
+        """Return whether a record with this value was seen in partition `key` before any client had
+        begun to send it to the source partition, from which it is copied."""
         end = self._seen.early.get((key, value))
         return end is not None and end.time < self._seen.sent[self._key][value].time
 

@@ -49,7 +49,7 @@ class Coverage:
         self._written = 0
         """This is the time of the last successful write."""
         self._first_write: Op | None = None
-        """This is the first successful write since the last line of the nemesis."""
+        """This is the first write that succeeded after the nemesis's latest action."""
         self._is_ours = self._has_ended = False
         self._is_back = True
         """This is true if an operation has succeeded since the last fault."""
@@ -60,7 +60,8 @@ class Coverage:
         """This is true if a read that began after the last successful write has succeeded."""
 
     def read(self, history: Iterable[Op]) -> None:
-        """Count the next lines of the history."""
+        """Count the successful writes and reads in the next part of a history, which may be fed in
+        pieces."""
         expects = self._expects
         for op in history:
             if op.process == NEMESIS:

@@ -44,7 +44,8 @@ PARTITIONS: Final = 3
 DEFAULT_MS: Final = 300
 """The workload sets the delay topic's `delay.default.ms` to this."""
 PATIENCE_MS: Final = 20_000
-"""A record is lost if it is overdue for this long while there is no fault."""
+"""A delayed record counts as lost if it has not been delivered this long after it was due, while
+there is no fault."""
 SLACK_MS: Final = 50
 """The clocks of the clients and of nodes without a fault may differ by this much."""
 
@@ -60,8 +61,8 @@ def due_ms(timing: str, ms: int, now: int, stamp: int) -> int:
 
 @dataclass(slots=True)
 class _Written:
-    """This is a record that a client tried to write. `offset` and `due` are -1 if
-    unacknowledged."""
+    """This is a record that a client tried to write to a delay topic, which holds it until it is
+    due. Its `offset` and its due time `due` are -1 unless the write was acknowledged."""
 
     key: int
     value: int
@@ -81,7 +82,8 @@ class _Written:
 
 
 class _Arrival(NamedTuple):
-    """This is a record in the target topic, with the first read that returned it."""
+    """This is a delayed record that has been delivered to its target topic, with the first read
+    that returned it."""
 
     key: int
     offset: int
@@ -138,7 +140,8 @@ class _Seen:
         """This maps a partition and an offset of the target topic to the record that was read
         there."""
         self.cancelled: dict[tuple[int, int], Op] = {}
-        """This maps a partition and an offset of the delay topic to its acknowledged cancel."""
+        """This maps the partition and offset of a delayed record to the operation that successfully
+        cancelled its delivery."""
         self.first_transaction: dict[int, int] = {}
         """This has the time at which the first transactional write to each partition began."""
         self.found: list[Found] = []

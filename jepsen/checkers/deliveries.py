@@ -65,7 +65,8 @@ class PolledRecord:
         self.begun = begun
         self.ended = ended
         self.kind = 0
-        """This is the type of the successful acknowledgement, renewals aside; 0 means none."""
+        """This is the type (accept, release or reject) with which a share consumer successfully
+        acknowledged this delivery of a record, or 0 if it did not. Lock renewals do not count."""
         self.asked = self.answered = 0
         """These are the positions in the history at which the successful acknowledgement of this
         delivery was invoked (`asked`) and completed (`answered`)."""
@@ -96,14 +97,15 @@ class PolledLog:
         """This maps each sent value to the position in the history at which its send was invoked,
         and to the send's outcome."""
         self.dead_letters: dict[int, int] = {}
-        """This maps an offset to the line at which its dead letter was first read."""
+        """This maps a record's offset to the position in the history at which its copy in the
+        dead-letter topic was first read."""
         self.unheld: list[tuple[int, int]] = []
         """This lists the anomalies in which a consumer successfully acknowledged a record that was
         never delivered to it. Each is the record's offset, and the position in the history at which
         the acknowledgement completed."""
         self.polls: list[list[PolledRecord]] = []
-        """This has the deliveries of each poll that returned records, ordered by the polls'
-        starts."""
+        """For each poll that returned records of this partition, this lists the records delivered.
+        The polls are in the order of their invocations."""
         self.unknown: list[tuple[int, int]] = []
         """This lists the polls with an unknown outcome, which may have acquired records. Each is
         given by the positions of its invocation and completion in the history."""
@@ -133,7 +135,8 @@ class DeliveryHistory:
         self.acknowledged = defaultdict[int, int](int)
         """This counts the successfully acknowledged records by the type of acknowledgement."""
         self.idle_reads = Counter[int | str]()
-        """This counts each process's reads since anybody last found a new dead letter."""
+        """This counts how often each process has read the dead-letter topic since anybody last
+        found a new record there."""
         self._read(history)
         for log in self.logs.values():
             log.polls.sort(key=lambda poll: poll[0].begun)
@@ -155,7 +158,8 @@ class DeliveryHistory:
         return mentioned(self.lines[position])
 
     def has_all_dead_letters(self) -> bool:
-        """Return whether a process has read in vain for so long that no dead letter is left."""
+        """Return whether one process has read the dead-letter topic so often without finding a new
+        record that none can be left."""
         return max(self.idle_reads.values(), default=0) >= IDLE_READS
 
     def _log(self, key: int) -> PolledLog:

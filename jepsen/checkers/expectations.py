@@ -14,9 +14,9 @@ WHOLE: Final = "the system"
 
 @dataclass(frozen=True, kw_only=True)
 class Expects:
-    """A workload declares in its attribute `expects` which operations must succeed in a run.
+    """A workload declares in its attribute `expects` which operations must succeed in a test run.
 
-    The names are those of operations, or of the parts of a `txn`.
+    The fields list names of operations, or of the micro-operations of a `txn`.
     """
 
     writes: Collection[str] = ()
@@ -62,7 +62,8 @@ class Expects:
             )
 
     def names(self, f: str, value: Any) -> list[str]:
-        """Return an operation's name, or the names of its parts if it is a transaction."""
+        """Return an operation's name `f` as a list, or the names of its micro-operations if it is a
+        transaction."""
         if not self.has_parts and (f != "txn" or f in self.writes or f in self.reads):
             return [f]
         try:
@@ -71,7 +72,8 @@ class Expects:
             return [f]
 
     def written(self, f: str, value: Any) -> list[Hashable]:
-        """Return the keys that an operation writes: none for a read, `WHOLE` if it has no keys."""
+        """Return the keys that an operation writes: none for a read, and `WHOLE` (a pseudo-key for
+        the whole system) for a write without keys."""
         if f in self.setup:
             return [WHOLE]
         for name in self.names(f, value):
@@ -81,13 +83,14 @@ class Expects:
 
 
 def first_item(f: str, value: Any) -> list[Hashable]:
-    """Return the key of a value like `[key, ...]` as a list, or `[WHOLE]` if it has none."""
+    """Return a list with the key that an operation writes, if its value has the form `[key, ...]`.
+    Otherwise return `[WHOLE]`, the pseudo-key for the whole system."""
     is_keyed = value and isinstance(value, list | tuple) and isinstance(value[0], Hashable)
     return [value[0] if is_keyed else WHOLE]
 
 
 def keys_of_parts(f: str, value: Any) -> list[Hashable]:
-    """Return the keys of the sends and appends among a transaction's parts."""
+    """Return the keys of the sends and appends among a transaction's micro-operations."""
     return [part[1] for part in value if part[0] in ("send", "append")]
 
 

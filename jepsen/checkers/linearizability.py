@@ -20,7 +20,8 @@ from jepsen.checkers.verdict import Verdict, collected
 from jepsen.histories.operation import Op
 
 STEPS_MAX: Final = 5_000_000
-"""By default the search gives up after this many steps, which take half a minute at worst."""
+"""By default, the search for a linearization gives up after trying this many operations on the
+model, which takes half a minute at worst."""
 SHOWN: Final = 10
 """An explanation lists at most this many operations or states."""
 
@@ -63,7 +64,9 @@ def judge(
 
 
 def _decide(searches: Iterable[LinearizationSearch], steps: int) -> None:
-    """Search the undecided keys, shortest first, passing unused steps on to the longer ones."""
+    """Run the linearizability searches that have no result yet, one per key, sharing a budget of
+    `steps` calls of the model. Short histories go first, and leave what they do not use to the
+    longer ones."""
     left = [search for search in searches if search.valid is None]
     left.sort(key=lambda search: len(search.ended))
     for number, search in enumerate(left):
@@ -74,7 +77,8 @@ def _decide(searches: Iterable[LinearizationSearch], steps: int) -> None:
 
 
 def explain(search: LinearizationSearch) -> str:
-    """Describe the longest possible order, and the operations that cannot follow it."""
+    """Explain why a history is not linearizable: describe the longest valid order of operations
+    that was found, and the operations that cannot come next."""
     order, misfits = search.order(), search.misfits()
     again = ", some of them more than once," if len(set(map(id, order))) < len(order) else ""
     left = [_name(task) for task in misfits]

@@ -42,10 +42,12 @@ class SearchOperation(NamedTuple):
     result: State
     begun: int
     ended: float
-    """This is the line of the completion, or infinite if the outcome is unknown."""
+    """This is the position in the history at which the operation completed, or infinity if its
+    outcome is unknown."""
     invoke: Op
     value: Any
-    """Explanations show this value: the result, or else the argument."""
+    """This is the value shown for the operation when a non-linearizable history is explained: its
+    result, or else its argument."""
 
 
 def tasks(
@@ -105,9 +107,10 @@ class Guess(NamedTuple):
 
 
 class LinearizationSearch:
-    """This searches one object's operations for a linearization.
+    """This searches for a linearization of the operations on one object, such as a register.
 
-    `farthest` is the position with the most operations executed, which explains a failure.
+    `farthest` is the search state in which the most operations had been linearized. It is used to
+    explain why a history is not linearizable.
     """
 
     def __init__(self, found: list[SearchOperation], model: Model) -> None:
@@ -182,8 +185,8 @@ class LinearizationSearch:
         return [self.ended[at] for at in self._open[first] if not ahead >> (at - first) & 1]
 
     def states(self) -> set[State]:
-        """Return all states that the object can have at the point in the history where the search
-        for a linearization got stuck."""
+        """Return all states that the modelled object (a register, for example) can have where the
+        search for a linearization got stuck."""
         return {state for first, _, state in self._seen if first == self.farthest[1]}
 
     def _run(self, steps_max: int) -> bool | None:

@@ -80,7 +80,8 @@ def is_contended(history: Iterable[Op]) -> bool:
 
 
 def _lower(found: list[Success], ops: list[Op]) -> Iterator[str]:
-    """Describe operations whose token is lower than that of one completed before they began."""
+    """Yield a message for each operation that succeeded with a lower fencing token than another one
+    that had completed before it began."""
     by_end = sorted(found, key=attrgetter("ended"))
     ends = [each.ended for each in by_end]
     highest = by_end[:1]
@@ -100,8 +101,8 @@ def _early(acquired: list[Success], uses: list[Success], ops: list[Op]) -> Itera
 
 
 def _foreign(calls: list[Span]) -> Iterator[str]:
-    """Describe operations that succeeded with a token other than the one their process was
-    given."""
+    """Yield a message for each operation that succeeded with a fencing token other than the one
+    that its process got from its last `acquire`."""
     tokens = {}
     for _, _, _, invoke, end in calls:
         if end is None or end.type != OK:

@@ -42,7 +42,8 @@ Record = list[Any]
 
 
 def polled(value: Any) -> Iterator[tuple[Any, list[Record]]]:
-    """Yield each key from which an operation polled records, with those records."""
+    """Yield each partition (key) from which an operation polled records, with those records.
+    `value` is the operation's list of sends and polls."""
     for micro in value:
         if micro[0] == POLL and len(micro) > 1:
             yield from ((key, records) for key, records in micro[1].items() if records)
@@ -54,8 +55,8 @@ class Jump(NamedTuple):
     call: int
     """This is the invocation number of the poll that jumped."""
     inside: bool
-    """This is true if both offsets are from one operation. Otherwise `start` is from the process's
-    previous successful poll."""
+    """This is true if a consumer jumped from offset `start` to offset `end` within one operation.
+    Otherwise `start` is from the process's previous successful poll."""
     start: int
     end: int
 
@@ -68,7 +69,8 @@ class ObservedLog:
         self.writer: dict[Any, int] = {}
         """This maps each value to the invocation number of the operation that sent it."""
         self.sends: list[tuple[Any, Any]] = []
-        """This has each pair of values that one process sent in succession."""
+        """This lists each pair of values that one client process sent to this partition, one
+        directly after the other."""
         self.jumps: list[Jump] = []
         self.start = 0
         """Records before this offset may have been deleted."""
@@ -93,7 +95,8 @@ class ObservedLog:
         self.values: dict[int, Any] = {}
         """This maps each offset to the first value that was seen there."""
         self.others: dict[tuple[int, Any], int] = {}
-        """This maps each conflicting (offset, value) to the first operation that saw it."""
+        """If operations saw different values at one offset, this has every (offset, value) except
+        the first. Each maps to the invocation number of the first operation that saw it."""
 
     def see(self, number: int, offset: int, value: Any) -> None:
         """Record that operation `number` polled this record, or had it acknowledged at this
@@ -156,15 +159,17 @@ class _Logs(dict[Any, ObservedLog]):
 
 
 class _Client:
-    """This is a process's position in each log, after its successful operations."""
+    """This tracks what one client process has last sent to and polled from each partition. Only its
+    successful operations count."""
 
     __slots__ = ("adrift", "polled", "sent")
 
     def __init__(self) -> None:
         self.sent: dict[ObservedLog, Any] = {}
-        """This has the last value that the process sent to each log."""
+        """This maps each partition to the last value that a client process has sent to it."""
         self.polled: dict[ObservedLog, tuple[int, int]] = {}
-        """This has the number of the process's last poll of each log, and its last offset."""
+        """This maps each partition to a client process's last poll of it: that poll's invocation
+        number, and the last offset that it returned."""
         self.adrift = False
         """This is true if the process consumes through a consumer group whose rebalances may reset
         its position at any time. Its polls then need not continue where its previous operation
@@ -183,10 +188,10 @@ class VersionOrders:
 
     def __init__(self, history: Iterable[Op], *, subscribed: bool = False) -> None:
         self.invoked: dict[int, Mention] = {}
-        """This maps each invocation's number to its description, in the order of the
-        completions."""
+        """This maps each operation's number (in the order of invocations) to the process, name and
+        time by which messages refer to it. The items are in the order of completions."""
         self.acknowledged: set[int] = set()
-        """This has the numbers of the successful operations that sent records."""
+        """This has the invocation numbers of the successful operations that sent records."""
         self.since: list[tuple[int, HistoryCall]] = []
         """This lists the operations that completed after the last send with a known outcome,
         with their invocation numbers. The checker looks among them for the final read of all
@@ -201,7 +206,8 @@ class VersionOrders:
         self._read(history)
         self.logs = list(dict.fromkeys(self._logs.values()))
         self.committed = self._settle()
-        """These operations' sends took effect: they succeeded, or one of their records was read."""
+        """These are the invocation numbers of the operations whose sends certainly took effect:
+        they succeeded, or one of their records was read."""
 
     def _settle(self) -> set[int]:
         read = {number for number, log, record in self._unsure if record[1] in log.read}

@@ -10,18 +10,22 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 IMPOSSIBLE: Final = object()
-"""A model's step returns this if the operation cannot have the given result."""
+"""A model's transition function returns this instead of a next state if an operation cannot have
+the given result."""
 UNKNOWN: Final = object()
-"""A step gets this as the result of an operation whose outcome is unknown."""
+"""A model's transition function gets this as the result of an operation whose outcome is
+unknown."""
 
 State = Hashable
 Step = Callable[[State, str, Any, Any], State]
-"""A step takes a state and an operation's name, argument and result; it returns the next state."""
+"""This is a model's transition function. It takes a state and an operation's name, argument and
+result, and returns the next state."""
 
 
 @dataclass(frozen=True)
 class Model:
-    """This defines an object by its step function, with hints that speed up the search.
+    """This is the sequential specification of an object, such as a register: its transition
+    function `step` and its initial state, with hints that speed up the search for a linearization.
 
     For another initial state, use `dataclasses.replace`.
     """

@@ -31,7 +31,8 @@ NOTHING: Final = -1
 
 
 def judge(history: Iterable[Op]) -> Verdict:
-    """Check a consumer group's history. Only its own clients may have committed in the group."""
+    """Check that a consumer group keeps its committed offsets, and accepts commits only from its
+    current members. Only the history's own clients may have committed in the group."""
     group = _Group(list(history))
     found = {
         "two-owners": group.two_owners(),
@@ -104,11 +105,13 @@ class _Group:
         self._fetched = self._all_fetched()
 
     def _over(self, generation: int) -> float:
-        """Return the first line at which a newer generation is known to exist, or infinity."""
+        """Return the position in the history from which the consumer group is known to have a
+        generation newer than `generation`, or infinity if it never has."""
         return self._given[bisect_left(self._generations, -generation)]
 
     def _commits(self, calls: Iterable[Span]) -> Iterator[tuple[tuple[str, int], _Commit]]:
-        """Yield each commit that did not fail, with its key and offset."""
+        """Yield each offset commit that succeeded or has an unknown outcome, with its partition and
+        offset."""
         lives: defaultdict[int | str, tuple[_Life, _Life]] = defaultdict(lambda: (NOBODY, NOBODY))
         """This maps each process to its current and its previous membership (member id and
         generation) in the consumer group."""
@@ -143,7 +146,8 @@ class _Group:
         }
 
     def two_owners(self) -> Iterator[str]:
-        """Describe members that were assigned the same key in the same generation."""
+        """Yield a message whenever two members of a consumer group were assigned the same partition
+        in the same generation."""
         owners: dict[tuple[int, int], Success] = {}
         for join in self.joins:
             generation = join.value["generation"]
@@ -154,7 +158,8 @@ class _Group:
                     yield f"{both} were both assigned key {key} in generation {generation}"
 
     def going_back(self) -> Iterator[str]:
-        """Describe joins that got a generation although a newer one already existed."""
+        """Yield a message for each member that joined the consumer group and got an old generation,
+        although a newer one existed before the join began."""
         for join in self.joins:
             generation = join.value["generation"]
             if self._over(generation) < join.begun:
@@ -176,7 +181,8 @@ class _Group:
                 yield f"{who} has offset {offset} for key {key}, which was not committed"
 
     def lost(self) -> Iterator[str]:
-        """Describe offsets that reappeared after a newer one had been committed or fetched."""
+        """Yield a message for each lost offset commit: a partition's committed offset went back to
+        an older one after a newer one had been committed or fetched."""
         keys: defaultdict[str, list[_There]] = defaultdict(list)
         for (key, _), there in self._there():
             keys[key].append(there)

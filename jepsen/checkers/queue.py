@@ -50,17 +50,19 @@ between."""
 
 @gc_disabled()
 def judge(history: Iterable[Op], *, subscribed: bool = False) -> Verdict:
-    """Check a history. Raises ValueError if it cannot be one of this workload.
+    """Check a history of sends and polls for lost, duplicated and reordered records. Raises
+    ValueError if it is not a history of that kind.
 
-    With `subscribed`, the history has consumer groups with changing members. Logs of a subscribed
-    process may be revoked and assigned again between two operations, so it need not keep its
-    position.
+    With `subscribed`, the history has consumer groups with changing members. Partitions of a
+    subscribed process may be revoked and assigned again between two operations, so it need not keep
+    its position.
     """
     return judge_orders(VersionOrders(history, subscribed=subscribed))
 
 
 def judge_orders(orders: VersionOrders) -> Verdict:
-    """Check the logs that were already reconstructed from a history, as `judge` does."""
+    """Check for lost, duplicated and reordered records, given the partitions' contents as already
+    reconstructed from a history."""
     final = _FinalRead(orders)
     logs = [_Judged(log, orders, final) for log in orders.logs]
     anomalies, counts = collected(chain.from_iterable(logs))
@@ -83,7 +85,8 @@ def judge_orders(orders: VersionOrders) -> Verdict:
 
 
 class _Judged:
-    """This checks one log. Iterating over it yields the anomalies."""
+    """This checks one partition for lost, duplicated and reordered records. Iterating over it
+    yields the anomalies."""
 
     def __init__(self, log: ObservedLog, orders: VersionOrders, final: _FinalRead) -> None:
         self._log = log
@@ -98,7 +101,8 @@ class _Judged:
         They must exist, because another record of that transaction was read, so it has
         committed."""
         self.losses: dict[Any, Loss] = {}
-        """This maps each lost value to its `Loss`. It is filled while the anomalies are
+        """This maps each lost record's value to its acknowledged send, and to the poll that should
+        have returned it, if one is known. It is filled while the partition's anomalies are
         iterated."""
 
     def __iter__(self) -> Iterator[Found]:
@@ -208,7 +212,8 @@ class _Judged:
         return sorted(values, key=lambda value: (self._log.offset_of.get(value, -1), str(value)))
 
     def _lose(self, value: Any) -> str:
-        """Record the loss of a value, and return its description for the anomaly's text."""
+        """Note that the record with this value is lost, and return a phrase that says which
+        operation sent or polled it, for the anomaly's text."""
         log, orders = self._log, self._orders
         if log.writer.get(value) in orders.acknowledged:
             poll = self._final.passing(log.key, log.offset_of.get(value, 0))
@@ -241,20 +246,25 @@ class _FinalReader:
 
     def __init__(self, number: int) -> None:
         self.number = number
-        """This is the invocation number of the reader's `assign`."""
+        """This is the invocation number of the `assign` operation with which a consumer began to
+        read all partitions at the end of a test."""
         self.began: dict[str, int] = {}
-        """This has the offset of the first record that the reader polled from each log."""
+        """This maps each partition to the first offset that a consumer polled when it read all
+        partitions at the end of a test."""
         self.reached: dict[str, int] = {}
-        """This has the offset of the last record that the reader polled from each log."""
+        """This maps each partition to the last offset that a consumer polled when it read all
+        partitions at the end of a test."""
         self.idle_polls = 0
-        """This counts the reader's consecutive empty polls."""
+        """This counts how many polls in a row returned nothing to a consumer that reads all
+        partitions at the end of a test."""
         self.polls: defaultdict[str, list[tuple[int, int]]] = defaultdict(list)
-        """For each log, this has the last offset and invocation number of each poll with
-        records."""
+        """For each partition, this lists a consumer's polls that returned records from it, each as
+        (last offset, invocation number)."""
         self.last_poll: int | None = None
 
     def poll(self, number: int, value: Any) -> None:
-        """Add a successful poll."""
+        """Track a consumer's progress through one more successful poll, given that poll's
+        invocation number and result."""
         self.last_poll = number
         self.idle_polls += 1
         for key, records in polled(value):
@@ -291,8 +301,8 @@ class _FinalRead:
         """This is true if a consumer of the test's final read ended with at least IDLE_POLLS empty
         polls in a row, so no more records are expected."""
         self.ended = self.complete or self.is_idle
-        """This is true if the final read is over, so all records that were not polled are
-        missing."""
+        """This is true if the consumers that read all partitions at the end of a test have
+        finished. Any record that they did not poll is then missing, and not just unread."""
 
     def reached(self, key: str) -> int:
         """Return the offset up to which the test's final read has covered this partition.

@@ -22,19 +22,23 @@ may be chance, however long the time between them."""
 
 
 class Refusals:
-    """This tracks each operation's failures since its last success and the last heal."""
+    """This finds kinds of operations, such as `read`, that keep failing although no fault is
+    active. It counts each kind's failures since its last success and the last heal."""
 
     def __init__(self, expects: Expects) -> None:
         self._expects = expects
         self._is_calm = True
         self._succeeded: dict[str, Op] = {}
         self._failing: dict[str, tuple[int, int, Op]] = {}
-        """For each operation, this has when its failures began, their count, and the last one."""
+        """This maps the name of each kind of operation that is failing to the time at which its
+        failures began, their count, and the last failure."""
         self._last: dict[int | str, Op] = {}
-        """This has each process's last line since the last heal."""
+        """This maps each client process to its latest invocation or completion since faults were
+        last healed."""
 
     def read(self, history: Iterable[Op]) -> None:
-        """Process the next lines of the history."""
+        """Track the successes and failures of each kind of operation in the next part of a
+        history."""
         for op in history:
             if op.process == NEMESIS:
                 if op.f != RUN and not (self._is_calm and op.f == HEAL):

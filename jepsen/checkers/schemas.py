@@ -17,16 +17,17 @@ from jepsen.checkers.verdict import Found, Verdict, collected
 from jepsen.histories.operation import FAIL, OK, Op, named, spans
 
 SHORT_LIVED: Final = "short-"
-"""Only subjects with this prefix are ever deleted."""
+"""The schema registry's workload only ever deletes subjects whose names have this prefix."""
 
 
 class _Facts:
-    """This collects what a history shows about the registry. Times are line numbers."""
+    """This collects what a history shows about a schema registry's subjects, ids and versions.
+    Positions in the history serve as times."""
 
     def __init__(self) -> None:
         self.tried: dict[tuple[str, int], int] = {}
-        """This maps a subject and a schema to the start of its first registration that did not
-        fail."""
+        """This maps a subject and a schema to the position in the history at which a client first
+        began to register that schema there. Attempts that failed do not count."""
         self.known: defaultdict[str, dict[int, tuple[float, int]]] = defaultdict(dict)
         """This maps a subject, and then a schema, to a pair: the position in the history at which a
         client first saw the schema registered there, and the schema's id."""
@@ -37,8 +38,8 @@ class _Facts:
         self._said: dict[Hashable, tuple[Hashable, Op]] = {}
 
     def hear(self, history: Iterable[Op]) -> Iterator[Found]:
-        """Collect the facts of a history, and yield an anomaly for each contradiction among
-        them."""
+        """Collect the schema ids and versions that a history's clients saw, and yield an anomaly
+        for each contradiction among them."""
         for _, begun, ended, invoke, end in spans(history):
             if end is not None and end.type == FAIL:
                 continue
@@ -113,7 +114,8 @@ def _wrong_read(facts: _Facts, begun: int, ended: float, op: Op) -> Iterator[Fou
 
 
 def judge(history: Iterable[Op]) -> Verdict:
-    """Check a registry's history. Only its own clients may have changed the registry."""
+    """Check that a schema registry's ids and versions are unique, and that it keeps what it has
+    acknowledged. Only the history's own clients may have changed the registry."""
     facts = _Facts()
     anomalies, counts = collected([*facts.hear(history), *_wrong_reads(facts)])
     figures = {"registered": facts.counts["register"], "deleted": facts.counts["delete"]}

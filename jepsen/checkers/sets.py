@@ -29,7 +29,9 @@ from jepsen.histories.subhistories import Success, indexed, successes
 
 
 def judge(history: Iterable[Op], *, linearizable: bool = False) -> Verdict:
-    """Check a set's history. Stale elements are reported, but are wrong only if `linearizable`."""
+    """Check that a set, to which clients add elements and which they read whole, loses no element.
+    Elements that are only missing for a while (stale) are reported, but are an error only if
+    `linearizable`."""
     history = list(history)
     calls = indexed(history)
     # As in Jepsen, a read that returns nothing has found no element.
@@ -85,7 +87,8 @@ def _verdict(
 
 
 def _known(adds: list[Success], reads: list[Success]) -> dict[Any, int]:
-    """Map each element to the line at which an add or a read of it first completed."""
+    """Map each element of the tested set to the position in the history from which it is known to
+    exist: the first completion of its add, or of a read that returned it."""
     known: dict[Any, int] = {}
     seen = set[Any]()
     for read in sorted(reads, key=attrgetter("ended")):
@@ -103,8 +106,9 @@ def _last(
     elements: Iterable[Any],
     pick: Callable[[set[Any], Iterable[Any]], set[Any]],
 ) -> dict[Any, int]:
-    """Map each element to the start of the last read that has it, or lacks it, as `pick`
-    selects."""
+    """Map each element to the position in the history at which the last read with it, or the last
+    read without it, began. `pick` decides which: it gets the remaining elements and a read's
+    result, and returns the elements for which that read counts."""
     left, found = set(elements), dict[Any, int]()
     for read in reversed(reads):
         picked = pick(left, read.value)

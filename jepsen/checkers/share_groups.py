@@ -72,7 +72,8 @@ class _Group:
         }
 
     def is_complete(self) -> bool:
-        """Return whether any record was acknowledged, and all were accepted or dead-lettered."""
+        """Return whether share consumers have acknowledged anything at all, and every successfully
+        sent record was accepted or moved to the dead-letter topic."""
         known = not any(log.missing() for log in self._logs)
         return known and any(self._deliveries.acknowledged.values())
 

@@ -33,10 +33,11 @@ class Table:
         """This maps a key and an offset to the acknowledged write that was lost there."""
         self._acknowledged: dict[tuple[int, int], Op] = {}
         self._written: dict[tuple[int, Any], int] = {}
-        """This counts the writes of each key and value that have not failed."""
+        """For each (key, value) of a compacted topic, this counts the writes that succeeded or have
+        an unknown outcome."""
         self._found: dict[tuple[int, Any], list[Op]] = {}
-        """For each key and value, this has the first operation that saw it at each of its
-        offsets."""
+        """For each (key, value) of a compacted topic, this lists one operation per offset at which
+        that record was seen: the first that saw it there."""
         self._logs: list[dict[int, tuple[int, Any]]] = [{} for _ in range(PARTITIONS)]
         """For each partition, this maps an offset to the key and value seen there."""
         self._ends = [-1] * PARTITIONS
@@ -73,7 +74,8 @@ class Table:
         yield from self._surplus()
 
     def _surplus(self) -> Iterator[Found]:
-        """Yield records that appear at more offsets than they were written."""
+        """Yield an anomaly for each record that was seen at more offsets than it had writes, not
+        counting writes that failed."""
         for record, found in self._found.items():
             if len(found) > (writes := self._written.get(record, len(found))):
                 has = f"{named(found[-1])} has {record[1]!r} of key {record[0]}"

@@ -19,16 +19,19 @@ LOOK: Final = "look"
 
 
 class Known:
-    """This tracks each topic's possible states, and what each process saw in its last `look`."""
+    """This tracks each topic's possible states (partition count and retention, or deleted), and
+    what each process saw in its last `look`, an operation that lists all topics on one broker."""
 
     def __init__(self) -> None:
         self.states: defaultdict[str, list[Any]] = defaultdict(lambda: [None])
-        """This maps a topic to its possible states, of which an unknown outcome leaves several."""
+        """This maps a topic's name to the states (partition count and retention, or None if
+        deleted) that it may have now. There are several after a change with an unknown outcome."""
         self.seen: dict[int | str, dict[str, Any]] = {}
         self._looks: dict[int | str, Op] = {}
 
     def hear(self, op: Op) -> None:
-        """Process the completion of an operation."""
+        """Update what is known about the topics from one completed operation: a change of a topic,
+        or a `look`, which lists all topics on one broker."""
         if op.f == LOOK:
             if op.type == OK:
                 self.seen[op.process], self._looks[op.process] = op.value, op
@@ -37,7 +40,8 @@ class Known:
             self.states[name] = [state] if op.type == OK else [*self.states[name], state]
 
     def wrong(self, process: int | str) -> Iterator[str]:
-        """Describe wrong states in the last look of a process."""
+        """Yield a message for each topic that this process, when it last listed the topics, saw in
+        a state which the history's changes do not allow."""
         seen, who = self.seen[process], named(self._looks[process])
         for name in sorted(self.states.keys() | seen.keys()):
             if seen.get(name) not in self.states[name]:
@@ -46,7 +50,8 @@ class Known:
 
 
 def judge(history: Iterable[Op]) -> Verdict:
-    """Check a history of topic changes. Only its own clients may have changed these topics."""
+    """Check that, at the end of a history of topic changes, every broker shows each topic as it was
+    last acknowledged. Only the history's own clients may have changed the topics."""
     known = Known()
     changes = 0
     for _, _, _, invoke, end in spans(history):

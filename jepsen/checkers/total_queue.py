@@ -19,8 +19,8 @@ from jepsen.checkers.verdict import Found, Verdict, collected
 from jepsen.histories.operation import FAIL, INFO, OK, Op, mention, named, spans
 
 IDLE_DEQUEUES: Final = 20
-"""The queue counts as empty for good once one process has had this many empty dequeues since any
-message was last enqueued or dequeued."""
+"""A message queue under test counts as empty for good once one client process has had this many
+empty dequeues since any message was last enqueued or dequeued."""
 ALLOWED: Final = frozenset({"duplicated"})
 
 

@@ -11,11 +11,13 @@ from typing import Any, Final
 from jepsen.histories.operation import Mention
 
 DOUBTS: Final = "incomplete"
-"""Under this key, a verdict's figures say why the history has too little information."""
+"""Under this key, `Verdict.figures` (a checker's statistics) lists the reasons why a history has
+too little information to be called valid."""
 EXAMPLES_MAX: Final = 10
 """A verdict keeps this many examples of each anomaly. Further ones are only counted."""
 Found = tuple[str, str]
-"""A finding is an anomaly's name, and a description that names an operation (`named`)."""
+"""A checker reports each anomaly as a pair: its name, and a description that mentions an operation,
+such as "process 3's read at 1.5 s"."""
 Loss = tuple[Mention, Mention | None]
 """A loss is an acknowledged write that is gone, and a read that lacks it, if one is known."""
 LOSSES_MAX: Final = 2000
@@ -35,13 +37,15 @@ class Verdict:
     plots."""
 
     def lose(self, losses: Iterable[Loss]) -> None:
-        """Set `losses`, keeping an even sample if there are more than LOSSES_MAX."""
+        """Store the lost writes in `losses`. If there are more than LOSSES_MAX, keep only an evenly
+        spaced selection."""
         found = list(losses)
         self.losses = found[:: ceil(len(found) / LOSSES_MAX) or 1]
 
     def allow(self, names: Iterable[str]) -> None:
-        """Move these anomalies to the figure `allowed`: the system does not promise to avoid
-        them."""
+        """Stop treating the anomalies with these names as errors, because the system under test
+        does not promise to avoid them. Their examples are dropped, and their counts move to
+        `figures["allowed"]`."""
         counted = self.figures["anomalies"]
         allowed = {name: counted.pop(name) for name in names if name in counted}
         for name in allowed:

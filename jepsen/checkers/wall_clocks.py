@@ -14,9 +14,10 @@ from jepsen.histories.operation import HEAL, RUN, Op
 
 CLOCK: Final = "clock"
 DRIFT_EVERY_S: Final = 0.25
-"""A drifting clock takes another step at this interval."""
+"""The nemesis makes a wall clock drift by shifting it again and again, at this interval."""
 ROUNDED_S: Final = 0.05
-"""A recorded step may be off by this much, because histories round it to tenths of seconds."""
+"""A clock shift that a history records may be off by this much, because it is rounded to tenths of
+a second."""
 MS: Final = 1_000_000
 
 
@@ -30,14 +31,16 @@ class _Fault:
     Any shift is assumed possible until the nemesis records the actual ones."""
 
     def errors_ms(self, time: float) -> Iterator[float]:
-        """Yield the least and the greatest possible error of each clock up to this time."""
+        """Yield a lower and an upper bound, in ms, on how far this clock fault has shifted each
+        affected node's wall clock by `time`."""
         steps = 1 + (time - self.begun) / 1e9 / DRIFT_EVERY_S if self.drifts else 1
         for step_s in self.steps_s:
             yield from (1000 * steps * (step_s + each) for each in (-ROUNDED_S, ROUNDED_S))
 
 
 class WallClocks:
-    """This tracks clock faults to bound the clocks' errors. Times are the history's nanoseconds."""
+    """This tracks a history's clock faults, to bound how wrong the nodes' wall clocks can have
+    been. Times are in nanoseconds since the history began."""
 
     def __init__(self) -> None:
         self.healed: float = 0
@@ -45,7 +48,8 @@ class WallClocks:
         self._faults: list[_Fault] = []
 
     def note(self, op: Op) -> None:
-        """Read the next line of the nemesis."""
+        """Update the known clock faults, and the time of the last heal, from the next nemesis
+        operation in a history."""
         if op.f == HEAL and op.value is not None:
             self.healed = op.time
             for fault in self._faults:

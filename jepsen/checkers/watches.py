@@ -23,13 +23,14 @@ from jepsen.checkers.verdict import Found, Verdict, collected
 from jepsen.histories.operation import FAIL, INVOKE, OK, Op, named, spans
 
 Event = tuple[int, str, Any]
-"""A watch event is a revision, a key and a value."""
+"""A watch on a key-value store reports each change as an event: its revision, key and value."""
 IDLE_WATCHES: Final = 50
 """A process is stuck once this many of its watches make no progress while nothing is changed."""
 
 
 def judge(history: Iterable[Op]) -> Verdict:
-    """Check a history. A change with an unknown outcome took effect if any watch has it."""
+    """Check that watches of a key-value store deliver every change once and in order. A change with
+    an unknown outcome counts as having taken effect if any watch has reported it."""
     seen = _Seen(history)
     heard = chain.from_iterable(map(seen.judge, filter(seen.differs, seen.watches)))
     anomalies, count = collected(
@@ -53,7 +54,8 @@ class _Seen:
         self.changed: dict[int, dict[str, Any]] = {}
         """This maps each revision to the keys and values that it wrote."""
         self.shared: list[Found] = []
-        """These anomalies are revisions that were returned for several changes."""
+        """This lists an anomaly for each revision that the store returned for more than one
+        change."""
         self.watches: list[tuple[Op, Op]] = []
         self._idle = Counter[int | str]()
         """This counts each process's consecutive watches without progress since the last change."""
@@ -135,14 +137,17 @@ class _Seen:
                 yield "unseen", f"{named(end)} {said}, after {self._idle[process]} tries"
 
     def differs(self, watch: tuple[Op, Op]) -> bool:
-        """Return whether a watch's events differ from the expected ones. This is a fast filter."""
+        """Return whether the events that a watch returned differ from those that the history's
+        known changes should produce. This is a fast test, which spares most watches the detailed
+        check."""
         invoke, end = watch
         first = self._starts[bisect(self._revisions, invoke.value)]
         last = self._starts[bisect(self._revisions, end.value["revision"])]
         return bool(end.value["events"] != self._all[first:last])
 
     def judge(self, watch: tuple[Op, Op]) -> Iterator[Found]:
-        """Find the anomalies of one watch."""
+        """Compare the events that one watch returned with the history's known changes, and yield
+        the anomalies. `watch` is its invocation and its completion."""
         invoke, end = watch
         who = named(invoke)
         after, until, events = invoke.value, end.value["revision"], end.value["events"]

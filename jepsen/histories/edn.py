@@ -24,9 +24,11 @@ from metadata.input.files import DEPTH_MAX, HISTORY, MIB, InvalidFile, blocks, d
 
 CAUSE_CHARACTERS_MAX: Final = 200
 LINES_AT_ONCE: Final = 50
-"""The fast parser gets this many lines at once. If it cannot read one, all take the slow path."""
+"""The fast parser for simple EDN (`plain_edn`) gets this many lines at once. If it cannot read one
+of them, all go to the general, slower parser."""
 LINE_CHARACTERS: Final = 100_000
-"""A longer line is tokenized lazily, so that an error in it is found early."""
+"""A line of EDN with more characters than this is tokenized lazily, so that a syntax error is found
+before the whole line has been processed."""
 _TOKEN: Final = re.compile(
     r"""
     (?: [\s,]+ | ;.* )*+
@@ -90,7 +92,8 @@ class _Reader:
         self._string: list[str] = []
         """These are the lines of a string whose closing quote has not come yet."""
         self._size = 0
-        """This counts the characters since the line in which the last operation ended."""
+        """This counts the characters of EDN that were read since the line on which the last
+        complete operation ended."""
         self._found: list[Op] = []
 
     def is_inside(self) -> bool:

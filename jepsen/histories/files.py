@@ -51,7 +51,8 @@ _operation = partial(tuple.__new__, Op)
 _AS_LIST = bytes.maketrans(b"{", b"[")
 _NOT_OPENING = bytes(set(range(256)) - set(b"[{\n"))
 _MANY_LEVELS = b"[" * (files.DEPTH_MAX + 1)
-"""Only a line that opens this many lists and objects can be nested too deeply."""
+"""A JSON line with fewer opening brackets than this cannot exceed the limit on nesting, so it needs
+no check of its depth."""
 
 
 class Recorder:
@@ -62,7 +63,8 @@ class Recorder:
         self._file = path.open("xb")
 
     def append(self, op: Op) -> None:
-        """Write the line to the file, without a sync."""
+        """Append the operation to the history file as one JSON line. It is flushed, but not synced
+        to disk."""
         line = _Line(*op)  # type: ignore[arg-type]
         self._file.write(_ENCODER.encode(line) + b"\n")
         self._file.flush()

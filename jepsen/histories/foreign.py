@@ -40,7 +40,8 @@ class Completed(NamedTuple):
     program. This suite heals all faults at the end, so writes can be expected to succeed again."""
 
     def judged(self) -> Iterable[Op]:
-        """Return the lines that checkers understand, which excludes Jepsen's nemesis."""
+        """Return the history for the checkers. If the original Jepsen recorded it, its nemesis's
+        operations are left out, because the checkers do not understand them."""
         if not self.has_other_faults:
             return self.history
         return [op for op in self.history if op.process != NEMESIS]
@@ -48,7 +49,8 @@ class Completed(NamedTuple):
 
 @gc_disabled()
 def completed(history: Iterable[Op]) -> Completed:
-    """Add times if there are none, and invocations if there are none, as in Elle's examples."""
+    """Convert another program's history to the form that the checkers need. If it has no times, or
+    no invocations (as in Elle's examples), they are made up."""
     has_times = has_invocations = False
     faults = set()
     for op in history:

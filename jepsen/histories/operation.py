@@ -26,7 +26,8 @@ history; it is not a fault. A history with only the first entry was cut short. O
 earlier releases write neither."""
 POLL: Final = "poll"
 REBALANCE: Final = "rebalance"
-"""`["rebalance", [key, ...]]` before a poll means that these logs were assigned or revoked."""
+"""In a history, the micro-operation `["rebalance", [key, ...]]` before a poll means that the
+consumer was assigned these partitions, or had them revoked."""
 
 
 class Op(NamedTuple):
@@ -50,7 +51,7 @@ that a message about an anomaly needs to name the operation."""
 
 
 def mention(op: Op) -> Mention:
-    """Return the process, name and time by which a verdict refers to this line."""
+    """Return an operation's process, name and time, which identify it in a checker's messages."""
     return op.process, op.f, op.time
 
 
@@ -129,7 +130,8 @@ def spans(history: Iterable[Op]) -> Iterator[Span]:
 
 
 def unpaired(op: Op) -> ValueError:
-    """Return the error for a second open invocation, or a completion without an invocation."""
+    """Return the ValueError for a malformed history, in which `op` is invoked while its process
+    still has an operation in progress, or completes without having been invoked."""
     if op.type == INVOKE:
         return ValueError(f"process {op.process} has two operations at a time: {op}")
     return ValueError(f"process {op.process} completes an operation that it did not invoke: {op}")

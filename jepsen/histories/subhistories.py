@@ -11,12 +11,14 @@ from jepsen.histories.operation import OK, Op, Span, new, spans
 
 
 def indexed(history: Iterable[Op]) -> list[Span]:
-    """Return the clients' operations as spans, in the order of their invocations."""
+    """Pair each client operation's invocation with its completion and their positions in the
+    history (a `Span`), and return the pairs in the order of invocations."""
     return sorted(spans(history), key=itemgetter(0))
 
 
 class Success(NamedTuple):
-    """This is an operation that completed as `ok`, with the indexes of its two lines."""
+    """This is an operation that completed as `ok`, with the positions of its invocation and its
+    completion in the history."""
 
     begun: int
     ended: int
@@ -25,8 +27,8 @@ class Success(NamedTuple):
 
 
 def successes(found: Iterable[Span], f: str) -> list[Success]:
-    """Return the successful operations named `f`. A completion without a value gets the
-    request's."""
+    """Return the successful operations named `f`. If a completion has no value, the value of its
+    invocation is used."""
     return [
         new(Success, (begun, ended, end.process, invoke.value if end.value is None else end.value))
         for _, begun, ended, invoke, end in found

@@ -65,7 +65,8 @@ async def try_move(
 
 
 async def reassign(context: SimulatedContext, random: Random) -> None:
-    """Move partitions to other brokers all the time. Some moves are replaced by the next one."""
+    """Keep reassigning the workload's partitions to random brokers until the faults end. A
+    reassignment may be superseded by the next one before it completes."""
     client = context.cluster.client()
     while not context.healed:
         await context.pause(random.uniform(0, 0.5))

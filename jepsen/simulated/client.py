@@ -24,7 +24,7 @@ PARTITION_OF_KEY: Final = {key: (TOPIC, key) for key in range(PARTITIONS)}
 SEND_US: Final = 5_000_000
 POLL_US: Final = 1_000_000
 WAIT_MS: Final = 50
-"""How long a fetch waits for records."""
+"""This is the `fetch.max.wait.ms` of the simulated consumers."""
 DIGITS_MAX: Final = 20
 FETCHES_MAX: Final = 20
 """A poll fetches up to this many times, because segments may be so small that each batch needs its
@@ -51,9 +51,10 @@ class QueueClient:
     def __init__(
         self, cluster: SimCluster, number: int, padding_bytes_max: int, former: QueueClient | None
     ) -> None:
-        """`number` selects the kind of producer: one batch at a time, pipelined, or not idempotent.
+        """Create a simulated producer and consumer. `number` selects the kind of producer:
+        idempotent with one batch at a time, idempotent and pipelined, or not idempotent.
 
-        The client continues to read where the `former` one stopped.
+        If this client replaces a `former` one, it continues to read where that one stopped.
         """
         self._cluster = cluster
         self._producer = self._new_producer(number)
@@ -77,7 +78,7 @@ class QueueClient:
 
     @property
     def addresses(self) -> list[int]:
-        """The addresses of the client on the network."""
+        """Return the simulated network addresses of this client's producer and consumer."""
         return [self._producer.address, self._reader.address]
 
     async def invoke(self, f: str, value: Any) -> Any:

@@ -42,7 +42,8 @@ CLIENT_POOLS: Final = {
     "delay": ClientPool(9, 150.0, calm_s=1),
     "table": ClientPool(5, calm_s=1, settings={"log.cleaner.backoff.ms": "300"}),
 }
-"""This gives the number and rate of clients for each kind of client that can be simulated."""
+"""This maps each kind of workload client that can be simulated to how many of them run, and at what
+rate."""
 LOOK_S: Final = 0.05
 FATAL: Final = {"disk-error": errno.EIO, "disk-full": errno.ENOSPC, "file-modes": errno.EACCES}
 """These faults may make a broker exit. The exit is no anomaly if its error message names the errno
@@ -62,16 +63,18 @@ class SimulatedContext(RunContext):
         self.in_force: dict[int, str] = {}
         """This has the names of the active faults, by their number in the schedule."""
         self.planned: frozenset[str] = frozenset()
-        """These are the names of all faults in the run's schedule, with their variants."""
+        """These are the names of all faults that this simulation is scheduled to inject, including
+        any variant after a colon, as in `partition:one`."""
         self.beside: list[SimulatedContext] = []
         """These are the contexts of the other workloads in the same run. Faults are recorded in
         their histories too."""
         self.replicas_min = 1
-        """The simulated operators keep at least this many replicas of each partition, and voters of
-        the metadata quorum. It is 3 in runs that destroy or corrupt a broker's data, so that a
-        majority survives."""
+        """Simulated cluster administrators keep at least this many replicas of each partition, and
+        voters of the metadata quorum. It is 3 in runs that destroy or corrupt a broker's data, so
+        that a majority survives."""
         self.usable = list(self.cluster.brokers)
-        """Operators may give replicas and votes only to these brokers."""
+        """Simulated cluster administrators may place replicas, and voters of the metadata quorum,
+        only on the brokers with these node ids."""
         self.figures: dict[str, Any] = {}
         """Background tasks put their counts here, and the run's verdict reports them."""
         self.changed_us = 0
@@ -112,7 +115,8 @@ class SimulatedContext(RunContext):
     # --- faults
 
     def has_planned(self, *kinds: str) -> bool:
-        """Does the schedule have one of these faults, in any variant?"""
+        """Return whether this simulation is scheduled to inject one of these kinds of fault.
+        Variants count too: `partition` matches `partition:one`."""
         return any(name.partition(":")[0] in kinds for name in self.planned)
 
     def check_processes(self) -> None:

@@ -30,7 +30,8 @@ class Feature(NamedTuple):
 
     configs: Mapping[str, str] = MappingProxyType({})
     level: int = 1
-    """The cluster needs at least this feature level for the feature."""
+    """A topic can have this feature only if the cluster's feature level (its version of formats and
+    protocols, like Kafka's `metadata.version`) is at least this."""
     excludes: tuple[str, ...] = ()
 
 
@@ -84,8 +85,9 @@ ACTIVITIES: Final = {
 maps each name to the lowest feature level of the cluster that supports it."""
 HISTORIES: Final = {"restore": 1, "clone": 1, "staging": levels.TIERED_STORAGE}
 """These activities of a swarm test start brokers from copies of disks: a restore from snapshots, a
-cloned broker, and a staging copy of the cluster. Each maps to the feature level that it needs. They
-are chosen with a separate random generator, so they do not affect a seed's other choices."""
+cloned broker, and a second cluster that runs beside the original (`staging`). Each maps to the
+cluster feature level that it needs. They are chosen with a separate random generator, so they do
+not affect a seed's other choices."""
 DEAD_LETTER_TOPICS: Final[Mapping[str, dict[str, str]]] = {
     "plain": {},
     "compacted": {"cleanup.policy": "compact", "segment.bytes": "2000"},
@@ -122,8 +124,9 @@ class Draw(NamedTuple):
     workload: str = "queue"
     sides: tuple[str, ...] = ()
     ledgers: tuple[tuple[str, ...], ...] = ((),)
-    """Each item lists the FEATURES of one ledger: an extra topic whose writer remembers every
-    record that it sent."""
+    """Each item describes one extra test topic by the names of its features (see FEATURES), such as
+    compaction. Its producer remembers every record that it sent, so that the topic's content can be
+    checked exactly."""
     queue_feature: str = ""
     """This names the entry of FEATURES, such as `compaction`, whose settings the topic of the
     share-group workload gets. If it is empty, the topic gets none."""
@@ -140,7 +143,8 @@ class Draw(NamedTuple):
     which short runs would otherwise never reach."""
     wal_part_bytes: int = 64 * KIB
     has_little_memory: bool = False
-    """If True, producers have to wait for the disk once UNSYNCED_BYTES are unsynced."""
+    """If True, brokers may hold only a little unsynced data (UNSYNCED_BYTES), so that producers
+    often have to wait for the disk."""
     dead_letter_topic: str = ""
     """If this names one of DEAD_LETTER_TOPICS, the run includes a share group with a retry backoff
     and dead letters."""
@@ -149,7 +153,8 @@ class Draw(NamedTuple):
 
 
 def draw(seed: int) -> Draw:
-    """Return the random mix that this seed of the scenario `swarm` runs."""
+    """Return the random mix of workloads, topic features, faults and settings that a swarm test
+    runs with this seed."""
     random = Random(f"{NAME}/{seed}")
     level = levels.LEVEL_MAX
     if random.random() < 0.2:

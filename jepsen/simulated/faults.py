@@ -1,6 +1,7 @@
-"""Faults that are different in simulations, or only possible there.
+"""Implements the faults that work differently in a simulation than on real machines, or are only
+possible there.
 
-Faults of processes, links and wall clocks are those of live runs.
+Faults of processes, network links and wall clocks share their code with the tests of real clusters.
 """
 
 from __future__ import annotations
@@ -121,7 +122,8 @@ class Power(BrokerFault):
 
 
 class DiskError(BrokerFault):
-    """A sync fails and loses its data. The broker must stop."""
+    """This fault makes an fsync fail and lose the data that it should have written. The broker must
+    then stop."""
 
     met = "met a failed sync"
 
@@ -165,7 +167,7 @@ class DiskFull(BrokerFault):
 
 
 class DiskSlow(BrokerFault):
-    """Each sync takes 20 to 200 ms."""
+    """This fault slows a broker's disk down, so that each fsync takes 20 to 200 ms."""
 
     met = "met a slow sync"
 
@@ -267,7 +269,8 @@ def _set_rate(broker: SimBroker, ppm: int) -> None:
 
 
 class Transfer(BrokerFault):
-    """Brokers transfer their leaderships, and lead nothing until the end of the fault."""
+    """This fault makes brokers transfer all their leaderships to others, and lead nothing until it
+    ends."""
 
     met = "transferred a leadership"
 

@@ -1,4 +1,5 @@
-"""A consumer on virtual time that can join a consumer group. Otherwise it is a `QueueClient`."""
+"""Defines a simulated Kafka client that sends and polls records on virtual time, and can consume as
+a member of a consumer group."""
 
 from __future__ import annotations
 
@@ -65,7 +66,8 @@ class MemberClient(QueueClient):
             await member.commit(ends)
 
     async def _keep_up(self, member: WorkloadMember) -> list[Any]:
-        """Rejoin the group if necessary. Returns the revoked and assigned keys."""
+        """Rejoin the consumer group if necessary, and return the partitions that were revoked or
+        assigned by that."""
         if self._joined and await _belongs(member):
             return []
         before, self._keys, self._joined = self._keys, [], False
@@ -80,7 +82,8 @@ class MemberClient(QueueClient):
         return await member.fetch(keys)
 
     def _seek(self, committed: Mapping[int, int]) -> None:
-        """Read these keys from the given offsets."""
+        """Make the consumer read the partitions in `committed`, and no others, each from its given
+        offset."""
         self._keys = [*committed]
         self._consumer = SimConsumer(self._reader, TOPIC, PARTITIONS)
         for key, offset in committed.items():

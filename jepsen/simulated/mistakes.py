@@ -33,8 +33,8 @@ from raftlog.types import ReplicaId
 
 COPY: Final = "clone:copy"
 """This names the fault that starts a second broker process from a copy of a broker's data
-directory. Two processes with one identity could vote twice, so it may only hit a broker to which
-the simulated operators give no replicas and no vote."""
+directory. Two processes with one identity could vote twice, so the fault may only hit a broker that
+the test keeps free of replicas and out of the metadata quorum."""
 LOSSES: Final = ("lost-disk", "old-copy", "clone:twin", COPY)
 """These faults end with a data directory being wiped or discarded, so its replicas are lost
 permanently."""
@@ -132,7 +132,8 @@ class Mistake(Fault):
         return [self._broker.node]
 
     async def run(self) -> None:
-        """Make the mistake, and then repair it."""
+        """Mishandle a broker's data directory as an administrator might, and then repair the
+        damage. Subclasses implement this."""
         raise NotImplementedError
 
     async def _drops(self, broker: SimBroker, limit_us: int) -> bool:

@@ -55,7 +55,8 @@ BROKERS: Final = 4
 OPERATORS: Final = 4
 PAUSE_S_MAX: Final = 0.3
 PATIENCE_US: Final = US
-"""An operator retries a request for this long, and then gives up without knowing its outcome."""
+"""A simulated cluster administrator retries a request for this long, and then gives up without
+knowing its outcome."""
 TIDY_US: Final = 60 * US
 SETTINGS: Final = {
     **store.SETTINGS,
@@ -107,9 +108,9 @@ LOSSY_CHOICES: Final[Mapping[str, Sequence[str]]] = {
     "cleanup.policy": ("compact", "compact,delete"),
     "min.cleanable.dirty.ratio": ("0",),
 }
-"""The simulated operators choose from these topic settings and values for the topics that they
-create themselves. Some of the settings delete records, so they are never applied to the workload's
-topic, whose records are checked."""
+"""Simulated cluster administrators choose from these topic settings and values for the topics that
+they create themselves. Some of the settings delete records, so they are never applied to the
+workload's topic, whose records are checked."""
 OWN_TOPICS: Final = ("own-a", "own-b")
 OWN_CONFIGS: Final = (
     {"segment.bytes": "1024"},
@@ -118,10 +119,11 @@ OWN_CONFIGS: Final = (
     tiering.CONFIGS,
 )
 IMPORTED: Final = "imported"
-"""The operators import batches into this topic at offsets that they choose."""
+"""Simulated cluster administrators write batches into this topic at offsets of their own choice,
+through the import API that mirrors and restores use."""
 DELAY_TOPIC: Final = "room"
-"""The simulated operators create a delay topic of this name. It holds records until they are due,
-and then delivers them to another topic that the operators have created."""
+"""Simulated cluster administrators create a delay topic of this name. It holds records until they
+are due, and then delivers them to another of their topics."""
 PARTITIONS_MAX: Final = 3
 GONE: Final = (ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.UNKNOWN_TOPIC_ID)
 UNPLACED: Final = (ErrorCode.INVALID_REPLICA_ASSIGNMENT, ErrorCode.INVALID_REPLICATION_FACTOR)
@@ -129,7 +131,8 @@ NO_SUBJECT: Final = (ErrorCode.BROKER_ID_NOT_REGISTERED, ErrorCode.RESOURCE_NOT_
 
 Plan = Mapping[TopicPartition, Sequence[int] | None]
 Operation = Callable[[SimClient], Awaitable[bool]]
-"""An operation is one action of an operator. It returns whether it had something to do."""
+"""This is one action of a simulated cluster administrator, such as moving a partition. It returns
+whether it had something to do."""
 
 
 async def prepare(context: SimulatedContext) -> None:
@@ -171,7 +174,8 @@ def _nodes(partition: Partition) -> tuple[int, ...]:
 
 
 class _Operators:
-    """The actions of the simulated operators, and the state that they share."""
+    """This simulates cluster administrators who take random actions, such as moving partitions or
+    draining brokers, and holds the state that they share."""
 
     def __init__(self, context: SimulatedContext, random: Random) -> None:
         self._context, self._cluster, self._random = context, context.cluster, random
@@ -213,7 +217,8 @@ class _Operators:
         return broker.broker.metadata.image
 
     async def work(self) -> None:
-        """Act as one operator, who takes random actions until the faults end."""
+        """Act as one cluster administrator, who takes random actions until the test's faults
+        end."""
         client, names = self._cluster.client(), list(self._operations)
         client.patience_us = PATIENCE_US
         client.retry = client.retry._replace(codes=client.retry.codes.difference(GONE, UNPLACED))
@@ -276,7 +281,7 @@ class _Operators:
         }
 
     async def _re_replicate(self, client: SimClient) -> bool:
-        """Copy the replicas of a lost directory again.
+        """Have the replicas of a lost data directory copied again from their leaders.
 
         If none is lost, remove a replica from a broker and add it back, as
         `quorate broker re-replicate` does with offline replicas.
@@ -362,7 +367,8 @@ class _Operators:
         the broker already has such an operation pending, cancel that instead.
 
         A voter of the metadata quorum is re-replicated, and any other broker decommissioned. That
-        way only the operators remove voters, and can make sure that enough remain.
+        way the controller never removes a voter by itself, and the test can make sure that enough
+        remain.
         """
         node = self._random.choice(self._usable)
         if any(each.broker_id == node for each in await pending_operations.listed(client)):
@@ -465,9 +471,9 @@ class _Operators:
         return [name for name in OWN_TOPICS if image.topic(name) is not None]
 
     async def _create(self, client: SimClient) -> bool:
-        """Create a topic for the simulated operators to experiment on, and fill a few segments, so
-        that retention, compaction or tiered storage has work to do. Return False if all such topics
-        exist."""
+        """Create a topic for the simulated cluster administrators to experiment on, and fill a few
+        segments, so that retention, compaction or tiered storage has work to do. Return False if
+        they already have all the topics that they may create."""
         random, missing = self._random, sorted({*OWN_TOPICS} - {*self._own()})
         if not missing:
             return False
@@ -531,8 +537,9 @@ class _Operators:
         return bool(results(await imports.append(client, {partition: piece})))
 
     async def _delay(self, client: SimClient) -> bool:
-        """Send two records to the delay topic, and cancel one. Sometimes change its target first,
-        or delete the topic instead."""
+        """Send two records to a delay topic, which holds records until they are due, and cancel
+        one. Sometimes first change the topic to which it delivers, or delete the delay topic
+        instead."""
         random, names = self._random, self._own()
         if not names:
             return False
@@ -560,8 +567,8 @@ class _Operators:
     # --- the end
 
     async def tidy(self) -> None:
-        """Undo the operators' throttles, drains and other broker settings, and re-replicate lost
-        replicas until no reassignment is left."""
+        """Undo the throttles, drains and other broker settings that the simulated administrators
+        have left, and re-replicate lost replicas until no reassignment is in progress."""
         cluster, client = self._cluster, self._cluster.client()
         await self._require("all brokers are registered", self._are_registered)
         own = dict.fromkeys(map(str, cluster.brokers), dict.fromkeys([*BROKER_CHOICES, DRAIN]))

@@ -13,7 +13,8 @@ from jepsen.simulated.schedule import ScheduledFault, rotating
 
 
 def default_workloads(faults: str | tuple[str, ...], seed: int = 0) -> Sequence[str]:
-    """The default workloads of a scenario, or of random faults."""
+    """Return the workloads that a simulation runs if the user names none. `faults` is the name of a
+    predefined scenario, or a tuple of faults to inject at random."""
     if faults == swarm.NAME:
         return (swarm.draw(seed).workload,)
     return SCENARIOS[faults].workloads if isinstance(faults, str) else ("queue",)
@@ -27,7 +28,8 @@ class SimulationPlan(NamedTuple):
     """The name of a scenario, or the faults to select from at random."""
     seed: int
     only: tuple[int, ...] | None = None
-    """If set, only the faults with these numbers in the schedule are injected. None injects all."""
+    """If set, only some of the scheduled faults are injected: those at these positions in the list
+    of scheduled faults. None injects all."""
     mutants: tuple[str, ...] = ()
     """Names of deliberate bugs to add to the brokers: see `jepsen.mutants`."""
     given: swarm.Draw | None = None
@@ -42,7 +44,8 @@ class SimulationPlan(NamedTuple):
 
     @property
     def scenario(self) -> Scenario:
-        """The schedule of the faults, and the background task."""
+        """Return the `Scenario` of this simulation: its schedule of faults, its cluster setup, and
+        any task that runs beside the faults."""
         if (draw := self.draw) is not None:
             return SCENARIOS[swarm.NAME]._replace(steps=lambda _: draw.steps, brokers=draw.brokers)
         if isinstance(self.faults, str):
@@ -78,7 +81,7 @@ class SimulationPlan(NamedTuple):
         return Random(f"{what}/{self.name}/{self.seed}")
 
     def command(self) -> str:
-        """The command that repeats the run."""
+        """Return the `quorate` command line that reproduces this simulation."""
         how = "--scenario" if isinstance(self.faults, str) else "--nemesis"
         words = ["--workload", self.workload, how, self.name, "--seed", str(self.seed)]
         if self.only is not None:

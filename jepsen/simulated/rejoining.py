@@ -27,7 +27,8 @@ Heartbeat: TypeAlias = """(
 KINDS: Final = {"consumer": 1, "share": 1, "streams": 0}
 """This maps each kind of group to the version of its heartbeat request."""
 REJOINS: Final = 0.3
-"""The probability that a member joins again without being told to."""
+"""This is the probability that a simulated group member rejoins its group with epoch 0, although
+the coordinator has not told it to."""
 PAUSE_S: Final = 0.1
 PATIENCE_S: Final = 10
 """After the faults, a member must get all partitions back within this time, which is far less than

@@ -39,7 +39,7 @@ from raftlog.testing.network import LinkQuality
 REPLICAS: Final = 3
 INITIAL_VOTERS: Final = (1, 2, 3)
 LIMIT_US: Final = 400 * US
-"""A run that is not done after this much virtual time is stuck."""
+"""A simulation counts as stuck, and fails, if it has not finished after this much virtual time."""
 COMPACTED: Final = {
     "cleanup.policy": "compact",
     "min.cleanable.dirty.ratio": "0",
@@ -48,7 +48,8 @@ COMPACTED: Final = {
 LIGHT_CLIENTS, LIGHT_RATE = 3, 10.0
 KIB: Final = 1024
 SLOW: Final = LinkQuality(delay_min_us=5_000, delay_max_us=20_000)
-"""On these slow links, a round trip takes a considerable part of a heartbeat interval."""
+"""Some simulations use this slow network, in which a round trip takes a considerable part of a
+heartbeat interval."""
 
 
 class Parameters(NamedTuple):
@@ -57,7 +58,7 @@ class Parameters(NamedTuple):
     many runs together cover them all."""
 
     padding_bytes_max: int
-    """Maximum size of the padding in each record."""
+    """Clients pad the value of each record with up to this many bytes."""
     segment_bytes: int
     """This is the `segment.bytes` of the workload's topic. Small values make the brokers roll
     segments often, which exercises their recovery after a crash."""
@@ -69,7 +70,8 @@ class Parameters(NamedTuple):
 
     @classmethod
     def draw(cls, random: Random) -> Parameters:
-        """Draw the parameters."""
+        """Choose a simulation's record size, segment size, network quality and limit on open files
+        at random."""
         padding = random.choice((0, 0, 200, 3_000, 30_000))
         segment = random.choice((2, 16, 128, 1024)) * KIB
         wires = (LinkQuality(), LinkQuality(loss=0.01), LinkQuality(slow=0.02), SLOW)
@@ -101,7 +103,8 @@ class SimulatedRun:
             plan.seed, plan.scenario.brokers, voters=INITIAL_VOTERS, settings=dict(settings)
         )
         self.effects: list[dict[str, Any]] = []
-        """Each row says whether an injected fault had an effect; see `evidence.EFFECTS`."""
+        """This has one dict for each injected fault, which tells the report whether that fault was
+        seen to have an effect."""
         self._plan = plan
         self._scenario = plan.scenario
         self._system = SimSystem(self.cluster, self._parameters.padding_bytes_max)
@@ -196,7 +199,8 @@ class SimulatedRun:
             await worker.work()
 
     async def _read_all(self, context: SimulatedContext, number: int) -> None:
-        """Read all data with a new client."""
+        """Do the workload's final read, in which a new client reads back all data after the
+        faults."""
         async with aclosing(self._worker(context, context.pool.size + number)) as worker:
             await worker.read_all()
 

@@ -1,4 +1,5 @@
-"""Simulates a plan, and gives its verdict."""
+"""Runs one simulated test as its `SimulationPlan` (workload, faults and seed) describes, and checks
+the result."""
 
 from __future__ import annotations
 
@@ -30,11 +31,13 @@ class RunOutcome:
     verdict: Verdict
     history: Sequence[Op]
     digest: str
-    """This SHA-256 of the trace is equal for two runs of the same plan."""
+    """This is the SHA-256 of the simulation's event log. It is equal for two runs with the same
+    workload, faults and seed."""
     operations: int
     simulated_us: int
     trace: str
-    """All events, and the traceback of an exception, if any."""
+    """This is the simulation's event log as text, with the traceback of the exception that ended
+    it, if any."""
 
 
 def run_seed(workload: str, faults: str | Sequence[str], seed: int) -> RunOutcome:
@@ -45,7 +48,8 @@ def run_seed(workload: str, faults: str | Sequence[str], seed: int) -> RunOutcom
 
 
 def simulate(plan: SimulationPlan) -> RunOutcome:
-    """Run until the end, or until the first exception, which is reported as an anomaly."""
+    """Run the simulated test that `plan` describes, and return its outcome. An exception ends it
+    early, and is reported as an anomaly."""
     run = SimulatedRun(plan) if (draw := plan.draw) is None else SwarmRun(plan, draw)
     inside, found = Verdict(valid=True), ""
     with quiet_logs(), watching():  # also an exception that could be contained ends the run

@@ -61,7 +61,7 @@ class Scenario(NamedTuple):
     quorum."""
     light: bool = False
     """If True, the workload has only a few slow clients, so that the simulation spends its CPU time
-    on the scenario's background task or script."""
+    on what else the scenario runs, such as a scripted sequence of faults."""
     prepare: Callable[[SimulatedContext], Awaitable[None]] | None = None
     """This runs after the brokers have started, and before the workload's topic is created."""
     script: Callable[[SimulatedContext], Awaitable[None]] | None = None
@@ -70,7 +70,8 @@ class Scenario(NamedTuple):
 
 
 def _to_each(faults: Sequence[str], random: Random) -> list[str]:
-    """One of these faults for every broker, in random order."""
+    """Return one fault for every broker, each picked at random from `faults`, as strings like
+    `kill 2`. The brokers come in random order."""
     return [f"{random.choice(faults)} {node}" for node in random.sample(NODES, len(NODES))]
 
 
@@ -109,8 +110,8 @@ def _rot(random: Random) -> Iterator[ScheduledFault]:
 
 
 def _tiered(random: Random) -> Iterator[ScheduledFault]:
-    """Depose leaders while the object store fails. The run is short, so all these faults
-    overlap."""
+    """Yield the faults of a test of tiered storage: leaders are deposed while the object store
+    fails. The test is short, so all these faults overlap."""
     for at_s in (0.3, 1.2):
         yield ScheduledFault(at_s + random.uniform(0, 0.3), "bucket", random.uniform(0.4, 0.9))
     for at_s in (0.5, 1.1):

@@ -13,7 +13,8 @@ from jepsen.faults.schedule import Span, fault_sets
 
 TIME_LIMIT_S: Final = 10.0
 PACE: Final = 0.4
-"""Times of live runs are multiplied by this, because simulated brokers detect failures sooner."""
+"""The fault durations and pauses used against real clusters are multiplied by this in a simulation,
+because simulated brokers detect failures sooner."""
 CALM_S: Final = (0.5, 2.0)
 
 

@@ -28,7 +28,8 @@ it."""
 
 
 class _Partition:
-    """The single partition on which a script works, with helpers to move, write and check it."""
+    """A topic with one partition, on which a scripted test stages a rare situation. It has helpers
+    to reassign the partition, write a record, and check that the record survives."""
 
     def __init__(self, cluster: SimCluster) -> None:
         self._cluster = cluster
@@ -36,7 +37,8 @@ class _Partition:
 
     @classmethod
     async def on(cls, cluster: SimCluster, *nodes: int) -> _Partition:
-        """Create the script's topic, with its one partition replicated on these brokers."""
+        """Create a topic for a scripted test, with its one partition replicated on these
+        brokers."""
         made = cls(cluster)
         await cluster.all_alive()
         await made.client.create_topic(TOPIC, 1, len(nodes))

@@ -12,7 +12,9 @@ from jepsen.simulated.runner import RunOutcome, simulate
 
 
 def shrink(outcome: RunOutcome) -> RunOutcome:
-    """Reproduce an anomaly with few or no faults. Takes at most one run per fault, and one more."""
+    """Rerun a failed simulation with faults left out, and return the outcome with the fewest faults
+    that still shows one of its anomalies. This takes at most one simulation per fault, and one
+    more."""
     anomalies = outcome.verdict.anomalies.keys()
     needed = tuple(number for number, _ in outcome.plan.steps())
     for left_out in [needed, *([number] for number in reversed(needed))]:

@@ -17,21 +17,21 @@ from raftlog.testing.disk import PowerCut
 from raftlog.testing.disk_nodes import Inode, SimDirectory
 
 CALLS_MAX: Final = 300
-"""A start is interrupted within this many calls that change the disk, because it seldom makes
-more."""
+"""A fault that interrupts a broker's startup does so within this many writes, syncs or other calls
+that change the disk, because a startup seldom makes more."""
 STARTS_MAX: Final = 5
 LOOK_US: Final = 300
 """A fault polls for offline replicas at this interval, which is about as long as a sync takes."""
 
 
 def any_call(random: Random, most: int) -> int:
-    """Draw the number of the call at which to interrupt work of unknown length, from 1 to `most`.
-    Each order of magnitude is equally likely."""
+    """Return a random n from 1 to `most`, so that a test can kill some work at its nth disk call or
+    request. The work's length is unknown, so each order of magnitude is equally likely."""
     return round(float(most ** random.random()))
 
 
 class StartCrash(Mistake):
-    """A broker is killed, or loses power, in the middle of several starts in a row."""
+    """This fault kills a broker, or cuts its power, in the middle of several startups in a row."""
 
     async def run(self) -> None:
         async with kept_down(self._cluster, self._broker):
@@ -61,7 +61,8 @@ class StartCrash(Mistake):
 
 
 class LateMount(StartCrash):
-    """A broker is started before the disk of its partitions, or of its log, is mounted."""
+    """This fault starts a broker before the volume with its partitions, or with its write-ahead
+    log, is mounted."""
 
     async def run(self) -> None:
         cluster, broker = self._cluster, self._broker

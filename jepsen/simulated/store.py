@@ -25,18 +25,21 @@ CLIENTS: Final = 3
 TIMEOUT_US: Final = 1_000_000
 PAUSE_US: Final = 100_000
 PATIENCE_US: Final = 30_000_000
-"""After the last fault, the store has this long to adopt the voters of the metadata quorum."""
+"""After the last fault, the Raft group of the brokers' embedded key-value store has this long to
+get the same voters as the metadata quorum."""
 
 
 async def follow_voters(context: SimulatedContext, random: Random) -> None:
-    """Keep changing the voters of the metadata quorum, and use the key-value store meanwhile."""
+    """Keep changing the voters of the metadata quorum, while clients read and write the brokers'
+    embedded key-value store, whose own voters must follow."""
     changing = context.cluster.spawn(change_voters(context, Random(random.random())))
     await use_store(context.cluster, random, lambda: changing.done)
 
 
 async def use_store(cluster: SimCluster, random: Random, is_over: Callable[[], bool]) -> None:
-    """Read and write until `is_over()`. Raises Violation unless the store then gets the voters of
-    the metadata quorum, and the history with the last reads is linearizable."""
+    """Read and write the brokers' embedded key-value store until `is_over()`. Raises Violation
+    unless its Raft group then gets the same voters as the metadata quorum, and all operations,
+    including a final round of reads, are linearizable."""
     clients = _Clients(cluster, random)
     for task in [cluster.spawn(clients.work(is_over)) for _ in range(CLIENTS)]:
         await task
@@ -60,7 +63,8 @@ async def use_store(cluster: SimCluster, random: Random, is_over: Callable[[], b
 
 
 def follows(cluster: SimCluster) -> bool:
-    """Whether the store's leader has the same voters as the controller."""
+    """Return whether the Raft leader of the brokers' embedded key-value store has the same voters
+    as the metadata quorum."""
     controller = cluster.controller()
     if controller is None:
         return False
@@ -73,8 +77,8 @@ def follows(cluster: SimCluster) -> bool:
 
 
 class _Clients:
-    """The clients of the key-value store. Each operation is its own Jepsen process, and goes to a
-    random broker that serves the store."""
+    """Simulated clients of the brokers' embedded key-value store. Each operation is its own Jepsen
+    process, and goes to a random broker that serves the store."""
 
     def __init__(self, cluster: SimCluster, random: Random) -> None:
         self.workload = RegisterWorkload()
@@ -88,7 +92,8 @@ class _Clients:
             await self.invoke(*self.workload.next(self._random.randrange(CLIENTS), self._random))
 
     async def invoke(self, f: str, value: Any) -> bool:
-        """Run an operation, and return whether it has succeeded."""
+        """Run one operation on the brokers' embedded key-value store, record it in the history, and
+        return whether it has succeeded."""
         copies = [broker.broker.store_copy for broker in self._cluster.running()]
         members = [copy.member for copy in copies if copy.member is not None and copy.is_open]
         if not members:

@@ -1,4 +1,5 @@
-"""Stores simulated runs in the same directory as those of real systems."""
+"""Saves the results of simulated tests on disk, in the same directory as the results of tests
+against real systems."""
 
 from __future__ import annotations
 

@@ -24,10 +24,12 @@ behind."""
 
 
 def sweep(plans: Sequence[SimulationPlan], processes: int) -> Iterator[RunOutcome]:
-    """Simulate the plans, and return the results in any order.
+    """Run a simulation for each plan, in up to `processes` processes, and yield the outcomes in any
+    order.
 
-    With several plans, valid results have neither history nor trace. All plans have the same
-    mutants. They also stay in this process, so that it can simulate failed plans again.
+    With several plans, valid outcomes come without their history and event log. All plans must have
+    the same mutants (bugs planted on purpose). The mutants also stay applied in the calling
+    process, so that it can rerun a failed plan.
     """
     mutants = plans[0].mutants
     _apply(mutants)

@@ -1,4 +1,5 @@
-"""Applies faults to simulated brokers. `FaultedBrokers` has the role of a `System` in live runs."""
+"""Applies faults to the brokers, network links and clocks of a simulated cluster, through the same
+interfaces that tests of real clusters use."""
 
 from __future__ import annotations
 
@@ -92,7 +93,8 @@ class SimClocks:
 
 
 class SimSystem:
-    """The brokers, links, clocks and clients of a run."""
+    """This bundles what the faults and workloads of a simulated test act on: its brokers, network
+    links, wall clocks and clients."""
 
     def __init__(self, cluster: SimCluster, padding_bytes_max: int) -> None:
         self.cluster = cluster
@@ -106,7 +108,8 @@ class SimSystem:
         self._queues: dict[int, QueueClient] = {}
 
     def client(self, kind: str, number: int) -> AsyncClient:
-        """Create the client with this number, which replaces the previous one."""
+        """Create a simulated client of this kind. It replaces any earlier client with the same
+        number."""
         if kind == "queue":
             return self._queue(number, QueueClient)
         network = self.cluster.network()
@@ -131,7 +134,8 @@ class SimSystem:
         return GroupClient(group, static_name(node, nodes))
 
     def _queue(self, number: int, client: Callable[..., QueueClient]) -> QueueClient:
-        """Create a client that continues to read where the previous one stopped."""
+        """Create a client that sends and polls records. It continues to read where the previous
+        client with the same number stopped."""
         made = client(self.cluster, number, self._padding_bytes_max, self._queues.get(number))
         self._queues[number] = made
         self.links.add(*made.addresses)
@@ -139,8 +143,8 @@ class SimSystem:
 
 
 class FaultedBrokers:
-    """The simulated brokers as one fault sees them, in the role of a live run's `System`. `heal`
-    restarts those that it has stopped."""
+    """This is the interface through which one fault kills, pauses or restarts simulated brokers, as
+    `System` is for real ones. `heal` restarts the brokers that the fault has stopped."""
 
     def __init__(self, system: SimSystem, whom: str, random: Random, until_us: int) -> None:
         """Put the broker that `whom` selects (see `select_node`) first in `nodes`, and the others
@@ -191,7 +195,8 @@ class FaultedBrokers:
         return self._down[-1]
 
     def meanwhile(self, work: Coroutine[Any, Any, None]) -> None:
-        """Run a part of the fault that takes time. `heal` waits for it."""
+        """Run a slow part of a fault, such as a clean shutdown, in the background. Healing the
+        fault waits for it to finish."""
         self._work.append(self.cluster.spawn(work))
 
     async def heal(self) -> None:

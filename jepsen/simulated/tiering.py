@@ -46,7 +46,8 @@ PADDING_BYTES_MAX: Final = 1200
 """In runs with tiered storage, records are padded by up to this many bytes. Such runs do few
 operations, to be fast, and the padding lets them fill many segments anyway."""
 PASSING: Final = "passing"
-"""The topic that is deleted during the faults."""
+"""A tiered topic of this name is created during the faults, and deleted while its segments are
+being uploaded."""
 LATE_US_MAX: Final = 2 * US
 """A request to the simulated object store that was reported as failed may still take effect up to
 this much later. That is shorter than the time for which the controller keeps removing late objects
@@ -73,8 +74,8 @@ class Weather:
         self.in_force: list[BucketFault] = []
         self.last_effect_us = 0
         self.reads: dict[tuple[int, int], RemoteCounters] = {}
-        """These are the counters of remote reads of each broker process, by node and number of its
-        start."""
+        """These counters say how much each broker process has read from the object store. The key
+        is its node id, and how often that node had been started."""
         self._cluster = cluster
         self._watch = watch
         self.bucket = cluster.world.bucket
@@ -96,9 +97,15 @@ class Weather:
 
 
 class BucketFault(Fault):
-    """The object store is `slow`, is `gone`, has `errors`, loses answers (`unanswered`), or carries
-    out requests long after they have failed (`late`). Or one kind of request is `denied`, other
-    programs leave `foreign` keys, or objects have `vanished` right after their upload."""
+    """This fault disturbs the simulated object store in one of these ways:
+
+    - It is `slow`, is unreachable (`gone`), or returns `errors`.
+    - It loses responses (`unanswered`), or carries out requests long after they have failed
+      (`late`).
+    - One kind of request is `denied`.
+    - Other programs leave `foreign` keys in it.
+    - Objects have `vanished` right after their upload.
+    """
 
     variants: ClassVar = (
         "slow",
@@ -146,7 +153,8 @@ class BucketFault(Fault):
             self._met["foreign key"] += 1
 
     def loses(self) -> bool:
-        """Decide whether an object that is being uploaded vanishes."""
+        """Decide at random whether the simulated object store silently loses an object that is
+        being uploaded. That happens only in this fault's variant `vanished`."""
         if self._way != "vanished" or self.random.random() < 0.5:
             return False
         self._met["put"] += 1
@@ -251,7 +259,8 @@ class Tiers:
         await check_objects(cluster, TOPIC, PARTITIONS)
 
     async def check_deletion(self) -> None:
-        """At the very end: delete the topics, and check that no object is left."""
+        """Delete the test's tiered topics, and check that none of their objects is left in the
+        object store. Call this last."""
         cluster = self._cluster
         self._watch.close()
         client = cluster.client()
@@ -260,7 +269,8 @@ class Tiers:
         await check_deleted(cluster)
 
     def figures(self) -> dict[str, int]:
-        """Count the uploads, reads and removals, which `coverage.doubt_tiering` judges."""
+        """Return the numbers of uploaded segments, of bytes read back from the object store, and of
+        removed segments. A run without uploads or without such reads gets an unknown verdict."""
         read_bytes = sum([each.read_bytes for each in self._weather.reads.values()])
         watch = self._watch
         return {UPLOADED: watch.uploads, READ_BACK: read_bytes, "segments removed": watch.removals}

@@ -1,4 +1,5 @@
-"""A client on virtual time whose operations are transactions."""
+"""Defines a simulated Kafka client that runs on virtual time, and does its sends in Kafka
+transactions."""
 
 from __future__ import annotations
 

@@ -16,10 +16,13 @@ ANOMALY: Final = "counter-out-of-bounds"
 
 
 def judge(history: Iterable[Op]) -> Verdict:
-    """Check a history, which is read twice. Raises ValueError if it has other operations."""
+    """Check that every read of a counter lies within the bounds that the additions allow. The
+    history is iterated twice. Raises ValueError if it has operations other than `add` and
+    `read`."""
     failed = {number for number, _, _, _, end in spans(history) if end and end.type == FAIL}
     begun, done = [0, 0], [0, 0]
-    """Sums of the positive and of the negative additions."""
+    """`begun` sums the additions that were invoked so far and do not fail, and `done` those that
+    were acknowledged. Each has one sum of the positive amounts, and one of the negative ones."""
     running: dict[int | str, tuple[Op, int, int]] = {}
     wrong: list[str] = []
     number = reads = count = 0

@@ -42,7 +42,8 @@ _SUFFIXES: Final = {"": (), "-process": (PROCESS,), "-realtime": _TIMES}
 such a cycle may use besides data dependencies: none, process order, or also real time."""
 
 STEPS_MAX: Final = 100_000
-"""The search for a shorter cycle follows about this many edges in one component."""
+"""The search for a short dependency cycle follows at most about this many edges in one strongly
+connected component."""
 THOROUGH_MAX: Final = 100
 """Only this many searches for a short dependency cycle may follow STEPS_MAX edges each. Later
 searches get a hundredth of that, because their cycles are only counted, and not shown."""
@@ -68,7 +69,8 @@ _CLASSES: Final = (
     _Class("G-nonadjacent", (WW, WR, RW), apart=True),
     _Class("G2-item", (WW, WR, RW)),
 )
-"""The classes of cycles are ordered worst first. Each includes the cycles of those before it."""
+"""These are the kinds of dependency cycles (G0, G1c and so on), each with the edge types that it
+may contain, the most severe first. Each kind includes the cycles of those before it."""
 
 _Moves = Mapping[int, Mapping[int, Edge]]
 """This maps each node of the search graph to its edges, keyed by the node they lead to.
@@ -120,7 +122,8 @@ def find(
 
 
 def _inside(found: Sequence[Iterable[int]], edges: Iterable[Fields]) -> list[list[Edge]]:
-    """Return the edges within each of the components."""
+    """Return, for each strongly connected component in `found`, the dependency edges that have both
+    ends in it."""
     component_of = {
         number: position for position, component in enumerate(found) for number in component
     }
@@ -239,7 +242,8 @@ def _moves(edges: Iterable[Edge], class_: _Class, orders: Sequence[str]) -> _Mov
 
 
 def _within(moves: _Moves, positions: Sequence[int]) -> _Moves:
-    """Restrict the graph to one component, so that a search costs no more than its size."""
+    """Restrict a dependency graph to the nodes of one strongly connected component (`positions`),
+    so that searching it for a cycle costs no more than its size."""
     inside = set(positions)
     return {
         position: {later: edge for later, edge in moves[position].items() if later in inside}

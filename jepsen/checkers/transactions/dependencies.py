@@ -37,13 +37,15 @@ class Edge(NamedTuple):
     kind: str
     key: Any = None
     old: Any = None
-    """This is the version that was read or replaced; None is the initial state."""
+    """This is the version of a key that causes the dependency, by being read or overwritten. None
+    is the key's initial state."""
     new: Any = None
-    """This is the version that replaced `old`."""
+    """This is the version of the dependency's key that replaced the version `old`."""
 
 
 Fields = tuple[int, int, str, Any, Any, Any]
-"""This is an `Edge` as a plain tuple, which takes a third of the time. There are millions."""
+"""This is a dependency `Edge` as a plain tuple, which is three times as fast to create. A long
+history has millions of edges."""
 Edges = Iterator[Fields]
 
 
@@ -114,7 +116,8 @@ class HistoryTransactions:
                 yield op
 
     def calls(self, numbers: Collection[int]) -> dict[int, HistoryCall]:
-        """Look some transactions up, by reading the history again."""
+        """Return the invocation and completion of each transaction with one of these numbers. This
+        reads the history again, because values are not kept in memory."""
         found = {}
         for number, _, _, invoke, end in spans(self.lines() if numbers else ()):
             if number in numbers:

@@ -8,7 +8,7 @@ from typing import Any, Final, NamedTuple
 AROUND: Final = 2
 """An excerpt of a long list shows this many values on each side of the position of interest."""
 PARTS_MAX: Final = 8
-"""An explanation shows at most this many parts of a transaction."""
+"""The explanation of an anomaly shows at most this many micro-operations of a transaction."""
 LETTERS_MAX: Final = 120
 """An explanation shows at most this many characters of a single value."""
 

@@ -26,10 +26,10 @@ from jepsen.histories.operation import FAIL, OK, Op, mention
 
 APPEND: Final = "append"
 SHORT: Final = 16
-"""This is the largest number of micro-operations for which a shortcut is used. In such a short
-transaction, an append to a list that it has read triggers the full check for internal
-contradictions only if the value was already read. In a longer one it always does, because the
-lookups would cost more."""
+"""A transaction with at most this many micro-operations gets a shortcut when it is checked for
+contradictions between its own reads and appends. If it appends to a list that it has read, the full
+check runs only if that read already had the appended value. In a longer transaction the full check
+always runs then, because the lookups would cost more."""
 
 
 @gc_disabled()
@@ -71,7 +71,8 @@ def judge(
 
 
 def _lists(txns: HistoryTransactions) -> tuple[list[List], list[AnomalyFinding]]:
-    """Read the history into its lists, and find the anomalies within single transactions."""
+    """Collect the appends and reads of all transactions by key. Return one `List` for each key, and
+    the anomalies that show within single transactions."""
     lists: dict[Any, List] = {}
     found: list[AnomalyFinding] = []
     for number, type_, txn in txns.read():
@@ -103,7 +104,8 @@ def _contradictions(number: int, txn: Iterable[Sequence[Any]]) -> Iterator[Anoma
     """Compare the reads of a transaction with its own earlier reads and appends."""
     known: dict[Any, list[Any]] = {}
     own: dict[Any, list[Any]] = {}
-    """This has the transaction's appends to lists that it had not read before."""
+    """This maps a key to the values that a transaction has appended to its list without having read
+    that list before."""
     seen: dict[Any, set[Any]] = {}
     for f, key, value in txn:
         if f != APPEND:
@@ -144,7 +146,8 @@ class List:
         """These are the last transaction that used the list, and the last one that read it."""
         self.values: list[Any] = []
         self.forks: list[tuple[int, list[Any]]] = []
-        """These reads, with their transactions, are not a prefix of the longest read."""
+        """These are the reads of a list that contradict its longest read, because they are not a
+        prefix of it. Each is (transaction number, values read)."""
         self._readers: list[list[int]] = [[]]
         """Item n lists the transactions that read exactly the first n values."""
         self._unseen: list[Any] = []
@@ -179,7 +182,8 @@ class List:
             self._unseen = [value for value in self.appended if value not in seen]
 
     def findings(self) -> Iterator[AnomalyFinding]:
-        """Find contradicting reads, and values that should not have been read."""
+        """Yield the anomalies of one list: reads that contradict each other, and values that should
+        not have been read, such as those of aborted transactions."""
         if self.values:
             yield from self._elements(self._readers[-1][0], self.values)
         for reader, values in self.forks:

@@ -26,7 +26,8 @@ from jepsen.histories.operation import OK, POLL, Op, spans
 
 @gc_disabled()
 def judge(history: Iterable[Op]) -> Verdict:
-    """Check transactional sends and polls: everything that `queue.judge` does, plus cycles."""
+    """Check a history of transactional sends and polls for lost, duplicated and reordered records,
+    and for cycles of transactions that polled each other's records."""
     history = list(history) if isinstance(history, Iterator) else history
     orders = VersionOrders(history)
     verdict = queue.judge_orders(orders)
@@ -96,7 +97,8 @@ def _circular(
 
 
 def _interleaved(logs: Iterable[ObservedLog]) -> int:
-    """Count the groups of transactions whose records are interleaved or in conflicting orders."""
+    """Count the sets of transactions that form write-write cycles (G0): their records are
+    interleaved in a partition, or in opposite orders in different partitions."""
     after: defaultdict[int, list[int]] = defaultdict(list)
     for log in logs:
         writers = [log.writer[value] for _, value in log.order if value in log.writer]

@@ -25,7 +25,8 @@ _Reads = dict[frozenset[tuple[Any, Any]], int]
 
 @gc_disabled()
 def judge(history: Iterable[Op], *, model: str = STRICT) -> Verdict:
-    """Check a history. Raises ValueError if a key is written twice, or is in two groups."""
+    """Check that no two reads saw two writes in opposite orders (a long fork). Raises ValueError if
+    a key is written twice, or is read together with different sets of keys."""
     txns = HistoryTransactions(history)
     writes: dict[Any, tuple[Any, int, str]] = {}
     groups: dict[frozenset[Any], _Reads] = {}

@@ -93,7 +93,9 @@ class Register:
         order counts, and None if real-time order does."""
 
     def write(self, number: int, value: Any, previous: Any, *, failed: bool) -> None:
-        """Add a write of a transaction, which may replace its `previous` one."""
+        """Record that transaction `number` wrote `value` to this register. `previous` is the value
+        that the same transaction wrote there before, or None; other transactions must not read that
+        one."""
         if value is None or value in self.writer or value in self.unfit:
             raise ValueError(f"{value!r} is written to {label(self.key)}, but is not a new value")
         if failed:
@@ -104,7 +106,9 @@ class Register:
         self.writer[value] = number
 
     def findings(self) -> Iterator[AnomalyFinding]:
-        """Find values that should not have been read, and complete the order of the values."""
+        """Yield an anomaly for each value of this register that should not have been read, such as
+        one of an aborted transaction. Also finish deriving the order in which its values were
+        written."""
         key = self.key
         for value, readers in self.readers.items():
             if value in self.unfit:

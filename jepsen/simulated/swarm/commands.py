@@ -65,8 +65,9 @@ async def complaints(cluster: SimCluster) -> list[str]:
 async def replay(
     cluster: SimCluster, topic: str, group: str, dead_letter_topic: str, killed_at: int | None
 ) -> int | None:
-    """Replay a share group's dead letters. Return how many were not replayed, or None if the
-    command failed or was killed."""
+    """Copy a share group's failed records from its dead-letter topic back into `topic`. Return how
+    many stayed behind, or None if the command failed or was killed, which happens at its request
+    number `killed_at`."""
 
     async def work(command: SimCommand) -> int:
         queue = ShareQueue(topic, topic, group, dead_letter_topic)

@@ -95,7 +95,8 @@ async def add_delay_topic(cluster: SimCluster) -> None:
 
 
 def delay_topics_of(cluster: SimCluster) -> dict[str, str]:
-    """Return the target of each delay topic, by its name."""
+    """Map the name of each delay topic to the topic into which it delivers its records when they
+    are due."""
     image = newest_image(cluster)
     settings = {each.name: image.topic_config(each.name) for each in image.topics.values()}
     return {name: own[DELAY_TARGET] for name, own in settings.items() if DELAY_TARGET in own}
@@ -104,11 +105,12 @@ def delay_topics_of(cluster: SimCluster) -> dict[str, str]:
 async def compare_delay_topic(
     source: SimCluster, target: SimCluster, name: str, findings: Findings
 ) -> None:
-    """Check that a copied delay topic is bound to its target, and has the same waiting and refused
-    records as the source.
+    """Check that a delay topic, which holds records until they are due, was copied correctly to the
+    `target` cluster. It must be linked to the topic into which it delivers, and have the same
+    pending and undeliverable records as in `source`.
 
-    Records that a wrong clock has put a little ahead are due at different times in each cluster, so
-    only those due after both leaders' clocks are compared.
+    A wrong clock may have put records a little ahead, so that they are due at different times in
+    each cluster. So only the records that are due after both leaders' clocks are compared.
     """
     if not newest_image(target).topic_config(name).get(DELAY_TARGET_ID):
         findings.add("false-success", f"the copy of {name} does not deliver")

@@ -37,14 +37,15 @@ TARGET_SETTINGS: Final = {
 CLOCK_ERRORS_MS: Final = (0, 0, 86_400_000, -86_400_000)
 CALLS_MAX: Final = 400
 READ, TAKEN, GROUP = "read", "taken", "readers"
-"""The consumer group GROUP has read a part of the topic READ. The target cluster may already have a
-topic named TAKEN."""
+"""These names are used in the tests of backups and mirrors. In the source cluster, the consumer
+group GROUP has read a part of the topic READ. TAKEN is a topic name that may already be in use in
+the target cluster."""
 Work = Callable[[SimCommand], Awaitable[bool]]
 
 
 class Copying:
-    """The base of the swarm's tests of backups and mirrors, which copy its cluster to a second one
-    with a single broker."""
+    """This is the base class of the simulated tests of backups and mirrors. Both copy a source
+    cluster to a target cluster with a single broker."""
 
     def __init__(self, context: SimulatedContext, random: Random, findings: Findings) -> None:
         self._context, self._random, self._findings = context, random, findings
@@ -80,8 +81,9 @@ class Copying:
             await self._context.pause(self._random.uniform(0, 1))
 
     async def _add_delay_topics(self, topics: Sequence[str]) -> list[str]:
-        """Create a delay topic and its target in the source. Return `topics`, that target, and all
-        delay topics that deliver into any of them."""
+        """Create, in the source cluster, a delay topic (which holds records until they are due) and
+        the topic to which it delivers. Return `topics`, that new destination, and all delay topics
+        that deliver into any of them."""
         await copied_state.add_delay_topic(self._source)
         topics = [*topics, copied_state.REMINDED]
         return [
@@ -90,7 +92,8 @@ class Copying:
         ]
 
     async def finish(self, topics: Sequence[str]) -> None:
-        """Complete the copy, and compare these topics, to which nobody writes any more."""
+        """Bring the backup or mirror up to date, and compare these topics in the source and the
+        target cluster. Nobody may write to them any more."""
         raise NotImplementedError
 
     async def _copy(self, command: SimCommand) -> bool:

@@ -1,5 +1,6 @@
-"""Cancels, retries and drops records of the swarm's delay topics, and checks these topics after a
-forced recovery."""
+"""Acts as the administrator of a swarm test's delay topics, which hold records until they are due
+and then deliver them to a target topic. It cancels pending records, and retries or drops those that
+the target refused. It also checks delay topics after `quorate cluster recover`."""
 
 from __future__ import annotations
 
@@ -28,8 +29,9 @@ _RECOVERED_KEY: Final = b"after the recovery"
 
 
 class DelayTopicKeeper:
-    """Plays the operator of a delay topic: cancels records, makes the target refuse others for a
-    while, and retries or drops the refused ones."""
+    """Acts as the administrator of a delay topic, which holds records until they are due. It
+    cancels pending records, makes the topic to which they are delivered refuse others for a while,
+    and retries or drops the refused ones."""
 
     def __init__(
         self,
@@ -40,10 +42,11 @@ class DelayTopicKeeper:
         random: Random,
     ) -> None:
         self.removed: set[int] = set()
-        """The records with these offsets were cancelled or dropped, and must not arrive."""
+        """The test has cancelled or dropped the delayed records at these offsets of the delay
+        topic, so they must never be delivered."""
         self.doubtful: set[int] = set()
-        """Cancelling or dropping was requested for these offsets and may have succeeded, so their
-        records need not arrive."""
+        """The test has asked to cancel or drop the delayed records at these offsets, which may have
+        succeeded. So they need not be delivered."""
         self.retried: set[int] = set()
         self._context, self._random = context, random
         self._delay_topic, self._target, self._size_limit = delay_topic, target, size_limit

@@ -1,4 +1,5 @@
-"""Collects the anomalies of a swarm run that do not have to stop it."""
+"""Collects the anomalies that a swarm test (a simulation with a random mix of features and faults)
+finds, so that it can continue and report them all at its end."""
 
 from __future__ import annotations
 
@@ -11,11 +12,13 @@ CHECKED: Final = "checks of the swarm"
 
 
 class Findings:
-    """What the checks of one run have found."""
+    """This collects the anomalies that a simulated test finds beside those in its history, and
+    counts what it has checked."""
 
     def __init__(self) -> None:
         self.checked = Counter[str]()
-        """How often each check had something to check."""
+        """This counts the cases that each named check has examined, which shows whether it has
+        tested anything."""
         self._found: dict[str, list[str]] = {}
 
     def add(self, name: str, detail: str) -> None:

@@ -36,9 +36,11 @@ from raftlog.testing.disk import PowerCut, VirtualDisk
 
 TOPIC: Final = "kept"
 FORGOTTEN: Final = "forgotten"
-"""This topic is created between two snapshots."""
+"""A test that restores a cluster from disk snapshots creates this topic between two brokers'
+snapshots, so that only some of the restored brokers know it."""
 NEW: Final = "new"
-"""This topic is created after the restore."""
+"""A test that restores a cluster from disk snapshots creates this topic afterwards, on the restored
+cluster."""
 PARTITIONS: Final = 3
 REPLICAS: Final = 3
 SETTINGS: Final = {"log.retention.check.interval.ms": "500"}
@@ -81,8 +83,8 @@ class _Story:
                     raise Violation("lost", f"{topic}-{number} has used offset {offset} twice")
 
     async def _check_promises(self) -> None:
-        """Raise Violation unless consumers get every record that the cluster must keep, at its
-        acknowledged offset."""
+        """Raise Violation unless consumers get every acknowledged record that must have survived
+        the test, at the offset with which it was acknowledged."""
         for topic, number in sorted({record_id[:2] for record_id in self._promised}):
             records = await visible(self.cluster.client(), topic, number)
             found = {(topic, number, each.offset): each.value for each in records}
@@ -102,7 +104,8 @@ class RestoreDraw(NamedTuple):
     order: tuple[int, ...] = (1, 2, 3)
     """The brokers' snapshots are taken in this order. Its length is the number of brokers."""
     between: tuple[tuple[str, ...], ...] = ((), ("write",))
-    """These EVENTS happen before the second snapshot, before the third, and so on."""
+    """The brokers' disks are snapshotted one after another. Each item names what happens between
+    two snapshots, such as `write` or `restart`."""
     starts: tuple[int, ...] = (1, 2, 3)
     """After the restore, the brokers with these node ids are started in this order. Clients begin
     to write as soon as two of them run."""
@@ -114,7 +117,8 @@ class RestoreDraw(NamedTuple):
     use to detect and refuse an outdated copy of a data directory."""
     voters: int = 3
     down: int = 0
-    """This broker is stopped before the first snapshot; 0 for none."""
+    """The broker with this node id is stopped before the first disk snapshot is taken. 0 means that
+    all keep running."""
 
     @classmethod
     def draw(cls, random: Random) -> RestoreDraw:
@@ -157,8 +161,8 @@ class RestoreScript(_Story):
         self._draw = draw
 
     def run(self, findings: Findings) -> None:
-        """Restore the cluster, and raise Violation if it loses a write, its replicas differ, or a
-        broker exits wrongly."""
+        """Restore a simulated cluster from disk snapshots, and raise Violation if it loses a write,
+        its replicas differ, or a broker exits when it should not."""
         self.cluster.start()
         self.cluster.run(self._story(), limit_us=LIMIT_US)
         findings.checked["restores" if self._draw.is_prepared else "unannounced restores"] += 1
@@ -274,8 +278,8 @@ class RestoreScript(_Story):
             raise Violation("PeerFault", cluster.world.bad_messages[0][1])
 
     def _prepare(self, broker: SimBroker) -> None:
-        """Run the restore command on a broker's disk: twice with a crash at a random disk call, and
-        then to its end."""
+        """Do what `quorate cluster recover --restored-as` does to a disk that was restored from a
+        snapshot: twice with a crash at a random disk call, and then to its end."""
         disk, part_bytes = broker.disk, int(broker.settings["wal.part.bytes"])
         for is_last in (False, False, True):
             plan = restoring.plan_restore(examine(disk, part_bytes), "drill")

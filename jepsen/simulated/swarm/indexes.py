@@ -20,7 +20,8 @@ from raftlog.errors import CorruptLog
 from raftlog.seams import FileSystem
 
 FILES_MAX: Final = 2
-"""Up to this many indexes of each kind are damaged, one after the other."""
+"""The test corrupts up to this many index files of log segments, and as many of compacted files,
+one after the other."""
 CHECKPOINT_US: Final = 100_000
 
 
@@ -38,7 +39,8 @@ class _Index(NamedTuple):
 async def rot_indexes(
     cluster: SimCluster, broker: SimBroker, random: Random, findings: Findings
 ) -> None:
-    """Damage indexes of segments and of compacted files, as far as the broker has any."""
+    """Flip bits in some index files of a running broker, both of log segments and of files written
+    by compaction, and add a finding unless the broker rebuilds them."""
     kinds = {"repaired sidecars": _of_segments, "repaired compacted indexes": _of_compacted_files}
     manager = broker.broker.manager
     for name, indexes_of in [*kinds.items()] * FILES_MAX:

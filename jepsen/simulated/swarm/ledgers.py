@@ -322,7 +322,8 @@ async def read_whole(client: SimClient, topic: str, partition: int = 0) -> list[
 
 
 async def _bytes_from(client: SimClient, topic: str, offset: int) -> int:
-    """The size of the batches from this offset on, with markers and aborted ones."""
+    """Return the total size of a topic's batches from this offset on, including transaction markers
+    and aborted batches."""
     size, end = 0, await client.list_offsets(topic, 0)
     while offset < end:
         for header, batch in split_batches((await client.fetch(topic, 0, offset)).records):

@@ -76,7 +76,8 @@ class LoneFault:
         self._has_majority = True
 
     async def run(self, name: str) -> None:
-        """Begin the fault at the leader of a partition, check, and heal."""
+        """Inject the fault `name` at the leader of a random partition, check that clients can still
+        write and that the reported health is truthful, and then heal the fault."""
         cluster = self._cluster
         await settle(cluster, TOPIC, PARTITIONS)
         victim = cluster.leader(TOPIC, self._random.randrange(PARTITIONS))

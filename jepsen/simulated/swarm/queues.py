@@ -40,8 +40,9 @@ _FINE, _FLAKY, _HOPELESS, _REJECTED = range(4)
 
 
 class DrawnQueue:
-    """A work queue on a share group, with one partition, one worker, and an operator who replays
-    its dead letters."""
+    """This tests a share group that is used as a work queue. It has one partition, one consumer,
+    and an administrator who copies failed records from the dead-letter topic back into the original
+    topic."""
 
     def __init__(
         self, context: SimulatedContext, dead_letter_topic: str, random: Random, findings: Findings
@@ -59,16 +60,17 @@ class DrawnQueue:
         ]
         self._strays = [Record(key=b"stray")] * random.randrange(2)
         self._accepted: set[int] = set()
-        """The worker has done these jobs, whether or not its acknowledgement arrived."""
+        """These identify the records that the test's share consumer has processed and accepted,
+        whether or not its acknowledgement reached the broker."""
         self._ended: set[int] = set()
         self._released_us: dict[int, int] = {}
         """This maps the offset of each released record to the time of its release, to check the
         retry backoff. Only releases that the broker has confirmed count."""
 
     async def create(self) -> None:
-        """Create the topic of jobs and the dead-letter topic, configure the share group, and
-        produce the jobs. Sometimes also put an unrelated record into the dead-letter topic, which a
-        replay must leave there."""
+        """Create a topic for a share group to consume and a dead-letter topic, configure the group,
+        and produce the test's records. Sometimes also put an unrelated record into the dead-letter
+        topic, which must stay there when the dead letters are copied back."""
         client = self._cluster.client()
         own = {"errors.deadletterqueue.group.enable": "true", "retention.ms": "-1"}
         await client.create_topic(
@@ -102,7 +104,8 @@ class DrawnQueue:
                 await client.produce(topic, 0, bytes(batch))
 
     async def work(self) -> None:
-        """Process jobs until the faults have ended and the share group has no lag."""
+        """Act as the share group's consumer, and accept, release or reject each record. Go on until
+        the faults have ended and the group has no lag."""
         context, client = self._context, SimCommand(self._cluster).client(self._cluster)
         member = f"worker-{self._random.getrandbits(32)}"
         worker, due_us = ShareConsumer(client, GROUP, member, TOPIC, lambda error: None), 0
@@ -147,8 +150,8 @@ class DrawnQueue:
             self._ended.add(offset)
 
     async def replay(self) -> None:
-        """Keep running the command that replays dead letters until the faults end, and kill most of
-        its runs midway."""
+        """Until the faults end, keep running the command that copies dead letters back into their
+        original topic, and kill most of its runs midway."""
         while not self._context.healed:
             await self._context.pause(self._random.uniform(0.2, 1.5))
             await self._replay(killed_at=self._random.randrange(25, 50))
@@ -157,8 +160,9 @@ class DrawnQueue:
         return await commands.replay(self._cluster, TOPIC, GROUP, DEAD_LETTER_TOPIC, killed_at)
 
     async def check(self) -> None:
-        """Replay once more, and check that every job is done, and that dead letters came back
-        unchanged and no more often than they were written."""
+        """Copy the dead letters back into their original topic a last time. Then check that the
+        share consumer has processed every record, and that dead letters came back unchanged and no
+        more often than they were written."""
         findings, client = self._findings, self._cluster.client()
         await self.work()
         if (stayed := await self._replay()) != len(self._strays):

@@ -35,13 +35,13 @@ from raftlog.types import METADATA_GROUP
 
 CALLS_MAX: Final = 150
 COMPACTION_US: Final = 3_000_000
-"""Taking the snapshot may wait this long for the first compactions, so that it has compacted
-files."""
+"""Before the test of forced recovery snapshots a broker's disk, it may wait this long for log
+compaction to run, so that the snapshot includes compacted files."""
 
 
 async def rehearse(context: SimulatedContext, random: Random, findings: Findings) -> None:
-    """Snapshot one or two brokers at a random moment of the faults, force a recovery on the
-    snapshots, and check it."""
+    """Snapshot the disks of one or two brokers at a random moment during the faults. Then test
+    `quorate cluster recover` on those snapshots, as if all other brokers were lost."""
     await context.pause(random.uniform(1, STORM_S + 1))
     cluster = context.cluster
     if random.random() < 0.5:

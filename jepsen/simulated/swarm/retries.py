@@ -95,7 +95,8 @@ async def retry_after_truncation(cluster: SimCluster, random: Random, findings: 
 
 
 async def _make_leader(cluster: SimCluster, wanted: SimBroker) -> bool:
-    """Drain the other replicas' brokers until this one leads. Returns whether it does."""
+    """Make `wanted` the leader of the test's partition, by briefly draining the other replicas'
+    brokers of their leaderships. Return whether that has worked."""
     nodes = cluster.replicas(TOPIC, 0).keys() - {wanted.node}
     others = [cluster.brokers[node].broker.draining for node in sorted(nodes)]
     due_us = cluster.reactor.now_us() + FAILOVER_US

@@ -36,7 +36,8 @@ from raftlog.testing import thresholds
 
 PACKAGES: Final = ("raftlog", "metadata", "partitions")
 JOBS: Final = "jobs"
-"""The topic of the workload `share`, when it runs beside another one."""
+"""The share-group workload uses this topic when it runs beside another workload in the same
+simulation."""
 SIDE_POOL: Final = ClientPool(3, 20.0)
 
 

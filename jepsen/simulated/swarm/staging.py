@@ -31,16 +31,16 @@ from partitions.testing.tiering import check_objects
 TOPIC: Final = "production"
 RECORDS: Final = 4
 """The test writes this many records to the original cluster before it snapshots the disks, and as
-many again while the staging cluster runs on those snapshots."""
+many again while a second cluster runs on those snapshots."""
 AGES_US: Final = (0, 0, US)
-"""The disk snapshots have one of these ages when the staging cluster starts from them. Age 0 is the
-hard case: such a snapshot still has the current token by which the original cluster proves that it
-owns the data in the object store."""
+"""When the test starts a second cluster from snapshots of the original's disks, those snapshots
+have one of these ages. Age 0 is the hard case: such a snapshot still has the current token by which
+the original cluster proves that it owns the data in the object store."""
 PAUSE_US_MAX: Final = US // 2
 LAST_US: Final = 2 * US
-"""The staging cluster keeps running for this long at the end of the test. That is longer than a
-newly started broker waits before it writes to the object store, so a wrongful write would be
-seen."""
+"""The test keeps a second cluster, started from snapshots of the original's disks, running for this
+long at its end. That is longer than a newly started broker waits before it writes to the object
+store, so a wrongful write would be seen."""
 
 
 async def run_beside(cluster: SimCluster, random: Random, findings: Findings) -> None:

@@ -26,13 +26,15 @@ NOTICE_US: Final = 3 * US // 2
 
 
 class StopScript:
-    """Tests that writes go on after stopping a broker that `can-stop` has approved.
+    """Tests that writes go on after stopping a broker for which `can-stop`, the check before a
+    shutdown, has said that this is safe.
 
     The test has a cluster of its own, in which nothing else holds up a write.
     """
 
     def __init__(self, seed: int, random: Random, faults: tuple[str, ...] | None = None) -> None:
-        """Give each of `faults` to a different broker. With None, draw up to two faults."""
+        """Prepare a test cluster in which each of `faults`, such as a full disk, will hit a
+        different broker. With None, choose up to two faults at random."""
         self._random = random
         self._cluster = SimCluster(seed, 3, whole_trace=False)
         names = random.choices(FAULTS, k=random.randrange(3)) if faults is None else faults
