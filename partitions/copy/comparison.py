@@ -45,11 +45,12 @@ class CopyVerdict(StrEnum):
 
 
 class ComparisonFinding(NamedTuple):
-    """The verdict on one item of the source, with a message unless it is equal or left out."""
+    """The result of comparing one item of the source cluster, such as a topic or an ACL, with its
+    copy. It has a message, unless the item is equal or was excluded from the copy."""
 
     subject: CopySubject | None
-    """The kind of item, or None for a finding about something that the cluster description
-    omits."""
+    """The kind of item that was compared, such as a topic or an ACL. It is None for a message about
+    no such item, for example about something that could not be read from the source cluster."""
     verdict: CopyVerdict
     text: str = ""
 
@@ -75,7 +76,8 @@ class CopyComparison(NamedTuple):
         return list({each.text: None for each in self.findings if each.verdict in verdicts})
 
     def counts(self) -> dict[str, dict[str, int]]:
-        """Return the number of findings, by subject and verdict."""
+        """Count the compared items by their kind (such as topic or ACL), and then by outcome (such
+        as equal or different)."""
         found: dict[str, dict[str, int]] = {}
         for (subject, verdict), count in Counter([each[:2] for each in self.findings]).items():
             if subject is not None:

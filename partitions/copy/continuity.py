@@ -51,7 +51,8 @@ class _Unread(Exception):
 
 
 def truncated(start: int, end: int) -> CopyFaultCause:
-    """Return the cause for a source that has lost these copied offsets."""
+    """Return the error which says that the source was truncated, and has lost the already copied
+    offsets from `start` up to `end`."""
     text = f"the source was truncated: it has lost {offsets_text(start, end)}, which the copy has"
     return CopyFaultCause(CopyFaultKind.TRUNCATED, start, end, text)
 
@@ -96,8 +97,8 @@ class _Comparison:
         not in both. The value says whether that record is a tombstone."""
 
     async def go_back(self) -> None:
-        """Compare growing windows of offsets, from the end backwards, until source and copy have a
-        record in common."""
+        """Compare a partition's copy with its source from the end backwards, in growing ranges of
+        offsets, until both have a record in common."""
         size, end = FIRST_WINDOW_OFFSETS, self._end
         while end > self._start:
             copied = await self._window(self._copy, end - size, end)
@@ -173,7 +174,8 @@ class _Comparison:
     async def explain_removals(
         self, source_end: Callable[[], Awaitable[int]]
     ) -> CopyFaultCause | None:
-        """Return a fault unless compaction explains every record that only one side has.
+        """Return a fault unless compaction explains every record that is in the source partition or
+        in its copy, but not in both.
 
         Compaction only removes a value if a later record has its key. It only removes a tombstone
         after all earlier records with its key.

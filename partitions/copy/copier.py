@@ -1,4 +1,5 @@
-"""The copier, which moves chunks of record batches from a source to a target, cycle by cycle."""
+"""Moves record batches from a source to a target, for a backup, restore or mirror. It works in
+cycles, each of which copies everything that the source has at its start."""
 
 from __future__ import annotations
 
@@ -38,7 +39,8 @@ READ_BYTES = threshold(8 * 1024 * 1024, tiny=(2000,))
 half of the partitions, and each reads while it writes the previous read's batches."""
 READ_PARTITIONS = threshold(256, tiny=(1, 3))
 STALL_S: Final = 30.0
-"""If no partition yields any data for this long, the stalled ones are left to the next cycle."""
+"""If the source returns no data for any partition for this long, the unfinished partitions are left
+to the next round of copying."""
 PAUSE_S: Final = 0.1
 ANEW_MAX: Final = 2
 """A backup restarts a partition's copy from its beginning at most this many times in one cycle."""
@@ -51,23 +53,23 @@ _CURED_BY_A_NEW_COPY: Final = (
 
 
 class CopyCycle(NamedTuple):
-    """The result of one cycle of the copier."""
+    """The result of one cycle: a round of copying everything that the source had at its start."""
 
     description: ClusterDescription
     faults: list[CopyFault]
     """The faults of this cycle, and those that stopped topics in earlier cycles."""
     bytes: int
     is_finished: bool
-    """Whether the target also received the group offsets, ACLs and the rest. It is False if the
-    schemas could not be copied."""
+    """Whether this round of copying also wrote the group offsets, ACLs, quotas and users to the
+    target. It is False if the schema registry's topic could not be copied."""
     purges: tuple[CopyFault, ...] = ()
     """The records that the source deleted before they were copied, but after all groups had read
     them. They do not count as faults."""
 
     @property
     def notices(self) -> list[str]:
-        """Return a message for each range of records that the source purged before it was
-        copied."""
+        """Return a message for each range of records that the source deleted before it was copied,
+        but after all consumer groups had read it."""
         return [f"{each.topic}-{each.partition}: {each.text}" for each in self.purges]
 
 
@@ -103,7 +105,8 @@ class PartitionCopyTask:
     start: int
     end: int
     reading: CopyPosition
-    """The position of the next read, which is up to one chunk ahead of what the target has."""
+    """The position from which the source partition is read next. It is up to one read ahead of what
+    has been written to the target."""
     is_new: bool
     """True while nothing of the partition has been read. If retention advances the source's log
     start offset during that time, the copy simply begins later, and no error is reported."""
@@ -291,8 +294,9 @@ class Copier:
         return replace(description, topics=topics)
 
     async def _report_unlisted(self, description: ClusterDescription) -> int:
-        """Report the topics that are unreadable, or have vanished from the source's listing, and
-        return their number."""
+        """Record a fault for each topic that the client's user may not read in the source, and
+        return the number of faults. For a mirror, a topic that was copied earlier and is now
+        deleted in the source is a fault too."""
         listed = {
             *[topic.name for topic in description.topics],
             *description.left_out,

@@ -27,10 +27,11 @@ class ClusterEntry(NamedTuple, Generic[T_co]):
     """One setting, ACL, quota or SCRAM credential of a cluster, in a form that can be compared."""
 
     name: str
-    """The name by which messages refer to the entry."""
+    """The name by which messages to the user refer to this setting, ACL, quota or SCRAM
+    credential."""
     value: str
-    """The value to compare. For a user it is a digest, from which no password can be guessed
-    without the salt."""
+    """The value that is compared between the source and the target cluster. For a SCRAM credential
+    it is a digest, from which no password can be guessed without the salt."""
     thing: T_co
 
 
@@ -41,8 +42,9 @@ def _key(*parts: object) -> str:
 def of_settings(
     by_group: Mapping[str, Mapping[str, str]],
 ) -> dict[str, ClusterEntry[tuple[str, str]]]:
-    """Return settings as entries, by key. `by_group` has the cluster-wide settings under the empty
-    group name."""
+    """Convert settings to `ClusterEntry` objects, in which form two clusters can be compared.
+    `by_group` maps each group's name to its settings, and the empty name to the cluster-wide
+    settings."""
     return {
         _key(group, key): ClusterEntry(
             f"group {group}: {key}" if group else f"cluster: {key}", value, (group, key)
@@ -89,7 +91,8 @@ def of_users(users: Iterable[CopiedUser]) -> dict[str, ClusterEntry[CopiedUser]]
 def of_description(
     description: ClusterDescription,
 ) -> dict[CopySubject, Mapping[str, ClusterEntry[object]]]:
-    """Return a cluster's settings, users, quotas and ACLs as entries, by subject and key."""
+    """Return a cluster's settings, users, quotas and ACLs in one comparable form, grouped by their
+    kind and then by a unique key."""
     return {
         CopySubject.SETTING: of_settings({"": description.settings}),
         CopySubject.GROUP_SETTING: of_settings(
@@ -127,8 +130,9 @@ def was_written(values: Collection[str]) -> bool:
 
 
 def change_text(is_in_source: bool, is_present: bool) -> str:
-    """Return the phrase that follows an entry's name in a message about how it differs from the
-    source."""
+    """Return the end of a message about a setting, ACL, quota or user that differs between two
+    clusters, such as "is not copied" or "has changed in the source". `is_present` says whether the
+    target cluster has it."""
     if not is_present:
         return "is not copied"
     return "has changed in the source" if is_in_source else "is revoked in the source"

@@ -107,11 +107,11 @@ class DelayState(Struct, frozen=True):
     """Says which records in a partition of a delay topic are delivered or cancelled."""
 
     data: bytes
-    """The state as brokers export it, opaque to the copier. It is empty if no record counts as
-    delivered or cancelled."""
+    """The brokers' encoding of which records in a delay topic's partition are delivered or
+    cancelled. The copier does not parse it. It is empty if there are no such records."""
     may_repeat: bool = False
-    """The delay topic was delivering during the export, so its target topic may have records that
-    this state does not count as delivered."""
+    """The delay topic was delivering records while this list of delivered records was read from the
+    brokers. So its target topic may have records that are not on the list."""
 
 
 class SourceTopic(Struct, frozen=True, kw_only=True):
@@ -241,8 +241,8 @@ class ClusterDescription(Struct, frozen=True, kw_only=True):
 
     cluster_id: str
     taken_ms: int
-    """The time of the description. Every record that consumers could see then is below the
-    described end offsets."""
+    """The wall-clock time at which the cluster was described. Every record that consumers could see
+    then is below the end offsets in this description."""
     topics: list[SourceTopic]
     groups: list[CopiedGroup] = []
     acls: list[AclBinding] = field(default_factory=list, name="rules")
@@ -312,13 +312,13 @@ class CopyChunk(NamedTuple):
     epoch: int = -1
     """The source's leader epoch of the chunk's last batch, or -1 if it is not known."""
     is_compacted: bool = False
-    """Whether the chunk has gaps that compaction has left in the source."""
+    """Whether these batches have gaps in their offsets that compaction has left in the source."""
     times: tuple[int, int] = (-1, -1)
     """The lowest and the highest `max_timestamp` of the chunk's batches, or -1 for both without
     batches."""
     last_batch: tuple[int, int] | None = None
-    """The base offset and fingerprint of the batch that ends the chunk, for
-    `CopyPosition.last_batch`."""
+    """The base offset and content checksum of the last of these batches, or None. The copier later
+    looks for that batch in the source, to check that the source was not truncated."""
 
 
 class CopyFaultKind(StrEnum):
@@ -348,8 +348,8 @@ class CopyFaultKind(StrEnum):
     """The source deleted records before they were copied, but all its groups had read them, so the
     copy continues."""
     PROMOTED = "promoted"
-    """The mirrored topic was promoted, which is its normal end. This never becomes a
-    `CopyFault`."""
+    """The topic is no longer mirrored because it was promoted (opened to producers). That is the
+    normal end of a mirror, and is never reported as a fault."""
 
 
 OVERTAKEN_ENDING: Final = " before they were copied"

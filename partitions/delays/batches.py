@@ -35,7 +35,8 @@ Entry = tuple[int, int, bytes]
 bytes are the codec and base offset of its original batch, followed by its encoded key, value and
 headers."""
 ORIGIN_BYTES: Final = 9
-"""A record's origin is the codec (1 byte) and the base offset (8 bytes) of its original batch."""
+"""In a delay topic's index, each record is preceded by this many bytes, which describe the batch in
+which it was produced: its compression codec (1 byte) and its base offset (8 bytes)."""
 
 _BASE_TIMESTAMP_AT: Final = 27
 _TIME: Final = Struct(">q")
@@ -62,13 +63,17 @@ def stamp_times(
 
 
 def stamp_kept(batch: bytearray, now_ms: int) -> None:
-    """Mark a batch in place as the copy of a refused record, so that the index skips it."""
+    """Mark a batch, in place, as holding a delayed record that its target topic has refused, and
+    that is appended again to the delay topic to outlive retention. A batch with this mark is not
+    scheduled for delivery."""
     _TIME.pack_into(batch, _BASE_TIMESTAMP_AT, 0)
     set_append_time(batch, now_ms)
 
 
 def is_kept_copy(header: BatchHeader) -> bool:
-    """Return whether the batch is the copy of a refused record, as marked by `stamp_kept`."""
+    """Return whether a batch of a delay topic only preserves a record that the target topic has
+    refused. Such a record is appended again to outlive retention, and is not scheduled for
+    delivery."""
     return header.base_timestamp == 0 and header.append_time
 
 
@@ -106,7 +111,8 @@ class BatchEntries:
     """Reads index entries (due time, offset, body) from one stored batch, a few at a time."""
 
     def __init__(self, header: BatchHeader, data: bytes) -> None:
-        """`data` holds the batch's records, already decompressed."""
+        """Prepare to read the due times and records of one batch of a delay topic. `data` holds the
+        batch's records, already decompressed."""
         self.header = header
         self.data = data
         self.position = 0

@@ -40,7 +40,8 @@ for free space before an unused one is taken."""
 
 
 class Cancellations:
-    """The cancellations that a replica knows to be committed."""
+    """Holds the cancelled records of a delay topic's partition, as far as this replica knows their
+    cancellation to be committed."""
 
     def __init__(self) -> None:
         self.due_by_offset: dict[int, int] = {}
@@ -109,7 +110,8 @@ class Cancellations:
 
 
 def _merged(keys: list[Key], new: list[Key]) -> list[Key]:
-    """Merge new keys into sorted keys. Unlike sorting, this does not compare all old keys again."""
+    """Merge the (due time, offset) pairs `new` into the sorted list `keys`. Unlike sorting, this
+    does not compare all old pairs again."""
     merged: list[Key] = []
     start = 0
     for key in sorted(new):
@@ -130,7 +132,8 @@ class CancellationWriter:
     store cancellations to replace. It lasts for one leadership."""
 
     def __init__(self, committed: Mapping[int, bytes], is_needed: Callable[[int], bool]) -> None:
-        """`is_needed` tells whether the cancellation of an offset still has to be stored."""
+        """Start from the `committed` log entries, keyed by kind, that list a partition's cancelled
+        records. `is_needed` tells whether the cancellation of an offset still has to be stored."""
         self._entries = {kind: committed.get(kind) for kind in control_entries.CANCELLED_KINDS}
         self._is_needed = is_needed
         self._pages = list(control_entries.CANCELLED_PAGES)
@@ -138,7 +141,8 @@ class CancellationWriter:
         least recently checked for free space comes first."""
 
     def add(self, new: Mapping[int, int], write: Callable[[int, bytes], None]) -> None:
-        """Store new cancellations, given as due times by offset, by writing one control entry.
+        """Store new cancellations of delayed records, given as due times by offset. This calls
+        `write` once, with the kind and the content of a log entry.
 
         Nothing changes if `write` raises.
         """

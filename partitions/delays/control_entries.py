@@ -65,8 +65,8 @@ class DeliveryPlan(NamedTuple):
     """This lists which offsets of the delay topic go into each batch for the target topic (see
     `encode_layout`). It is None below feature level 9, where a delivery is always one batch."""
     is_retry: bool = False
-    """If this is set, the plan retries records that the target refused earlier; `layout` lists
-    them."""
+    """If this is set, the delivery consists of records that the target topic refused earlier, and
+    that are now retried. The field `layout` has their offsets."""
 
 
 class DeliveryStep(NamedTuple):
@@ -86,7 +86,9 @@ class DeliveryRefusal(NamedTuple):
     due_ms: int
     reason: str
     stored_at: int
-    """The record is stored at this offset, which is its own or that of its latest copy."""
+    """The offset at which the delay topic now stores the refused record. That is its original
+    offset, unless it was copied to the end of the log so that retention could delete older
+    segments."""
 
 
 def encode_step(step: DeliveryStep) -> bytes:

@@ -48,10 +48,11 @@ STEP_RECORDS_MAX = threshold(2000, tiny=(1, 3))
 STEP_BYTES_MAX = threshold(512 * 1024, tiny=(500,))
 STEP_BATCHES_MAX = threshold(200, tiny=(1, 2))
 GAP_US: Final = 20_000
-"""Two delivery steps start at least this far apart, unless records are overdue."""
+"""A delay topic's partition starts two deliveries to its target topic at least this far apart,
+unless records are overdue."""
 CONCLUDE_US: Final = 200_000
-"""If no delivery step follows within this time, a control entry records that the last one is
-done."""
+"""A finished delivery is normally recorded by the log entry that announces the next one. If none
+follows within this time, a separate log entry records it."""
 SLEEP_MAX_US: Final = 500_000
 """Delivery rereads the wall clock at least this often while records wait, because it may jump."""
 AGAIN_US: Final = 20_000
@@ -63,8 +64,8 @@ PATIENCE_US: Final = 5_000_000
 
 @dataclass(slots=True)
 class Totals:
-    """Counts the records that this broker has delivered, or that targets have refused, since its
-    start."""
+    """Counts the delayed records that this broker has delivered since its start, and those that
+    their target topics have refused."""
 
     delivered: int = 0
     refused: int = 0
@@ -76,8 +77,9 @@ class Retry:
     refused."""
 
     obstacle: str | None = None
-    """This is None until the retry has ended. Then it is the reason for the failure, or empty if
-    the record was delivered."""
+    """The outcome of retrying a delayed record that the target topic had refused: None while the
+    retry is pending, an empty string if the record was delivered, and otherwise the reason for the
+    failure."""
 
 
 class PartitionDelivery:
@@ -105,11 +107,12 @@ class PartitionDelivery:
         """These are the batches of the delivery in flight, by sequence number. None means that they
         are not built yet."""
         self._may_have_arrived = True
-        """If this is False, no call has appended any batch of the current plan, or ever will. It
-        starts True, because an earlier leader may have sent the plan."""
+        """Whether the target topic may have received, or may still receive, any batch of the
+        delivery in flight. It starts True, because an earlier leader may have sent these
+        batches."""
         self._last_sequences: dict[int, int] = {}
-        """This caches the target's last sequence number, by its Raft group. Any failure clears
-        it."""
+        """This caches the sequence number of the last batch that the target partition has received
+        from this delay topic, keyed by the target's Raft group. Any failed delivery clears it."""
         self._retries: dict[int, Retry] = {}
         self._was_retry = False
         self._began_us = self._not_before_us = self._failed_us = 0
@@ -223,9 +226,11 @@ class PartitionDelivery:
     # --- planning a step
 
     async def _until_work(self) -> bool:
-        """Wait until a record is due or a retry is requested, and return whether a record is due.
+        """Wait until a delayed record is due or a retry is requested, and return whether a record
+        is due.
 
-        If that takes a while, commit a control entry meanwhile that marks the last step as done.
+        If that takes a while, commit a log entry meanwhile that marks the last delivery as
+        finished.
         """
         while True:
             step, now_ms = self.state.step, self._reactor.wall_ms()
@@ -262,7 +267,8 @@ class PartitionDelivery:
         await self._commit(self._plan(target, due, now_ms, reasons))
 
     async def _learn_last_sequence(self, group: int) -> None:
-        """Ask the target for its last sequence number, unless that is cached.
+        """Ask the target partition (Raft group `group`) for the sequence number of the last batch
+        that it has received from this delay topic, unless that is cached.
 
         After a forced recovery, the target may have numbers that the delay topic's log has lost. It
         would drop a new batch with such a number as a duplicate.
@@ -316,8 +322,9 @@ class PartitionDelivery:
     def _pack(
         self, target: DeliveryTarget, records: list[WaitingRecord], reasons: dict[int, str]
     ) -> tuple[list[PackedBatch], dict[int, str]]:
-        """Return the batches of the accepted records, and the reasons by offset for refusing the
-        rest."""
+        """Pack due records into batches for the target topic, except those for which `reasons` has
+        a refusal. Return the batches, and the reason for each refusal by offset, including new ones
+        for records that are too large."""
         accepted, limit = [each for each in records if each.offset not in reasons], target.bytes_max
         is_apart = self.state.has_new_formats or not accepted
         batches = pack_apart(accepted, limit) if is_apart else [pack(accepted, limit)]
@@ -331,8 +338,9 @@ class PartitionDelivery:
         return [batch for batch in batches if len(batch.data) <= limit], reasons
 
     def _numbered(self, step: DeliveryStep, batches: list[PackedBatch]) -> DeliveryStep:
-        """Assign sequence numbers to the batches for the target topic, and queue them for sending.
-        Return `step` with the last of these numbers, and with the offsets in each batch."""
+        """Assign sequence numbers to the batches that a delay topic is about to deliver to its
+        target topic, and queue them for sending. Return `step`, the log entry that announces this
+        delivery, completed with the last sequence number and the offsets in each batch."""
         # Numbers must never repeat. Retention may have deleted all control entries, but Raft
         # indexes never restart, so the last index is a further lower bound.
         last = max(
@@ -361,9 +369,10 @@ class PartitionDelivery:
             )
 
     async def _commit(self, step: DeliveryStep) -> None:
-        """Write a step to the delay topic's log, and wait for its commit.
+        """Write `step`, which records the delivery progress and the delivery in flight, to the
+        delay topic's log, and wait for its commit.
 
-        If the step is not committed, this leadership is over, and KafkaError is raised.
+        If it is not committed, this broker has lost the leadership, and KafkaError is raised.
         """
         self.state.write_step(step)
         self._unsent = step.plan
@@ -427,7 +436,8 @@ class PartitionDelivery:
         }
 
     async def _send(self, plan: DeliveryPlan, batches: dict[int, PackedBatch]) -> int:
-        """Send a plan's batches to the target, and return the target's last sequence number."""
+        """Send the batches of one delivery, keyed by sequence number, to the target partition.
+        Return the last sequence number that it has then committed."""
         delay_topic_id, time_ms = self._replica.topic_id, max(plan.time_ms, self._reactor.wall_ms())
         data = {number: batch.data for number, batch in batches.items()}
         is_first, self._may_have_arrived = not self._may_have_arrived, True

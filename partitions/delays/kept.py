@@ -19,7 +19,8 @@ from partitions.delays.progress import LAST_KEY, DeliveryProgress
 from raftlog.thresholds import threshold
 
 KEPT_MAX: Final = 1000
-"""A partition that keeps this many refused records rejects Produce requests."""
+"""A delay topic's partition rejects Produce requests while it holds this many records that its
+target topic has refused."""
 ROWS_MAX: Final = 100_000
 """Delivery stops rather than keep more than this many records that the target topic has refused.
 Produce requests are already rejected at KEPT_MAX, but records that were acknowledged before that
@@ -30,7 +31,8 @@ new records before the emptiest page is chosen again, so that all fill evenly.""
 
 
 class KeptRecords:
-    """Holds the leader's table of the records that the target has refused, for one leadership."""
+    """Holds the list of a partition's delayed records that the target topic has refused, while this
+    broker leads the partition."""
 
     def __init__(self, committed: Mapping[int, bytes], write: Callable[[int, bytes], None]) -> None:
         self.rows: dict[int, DeliveryRefusal] = {}
@@ -118,7 +120,8 @@ class KeptRecords:
 
 
 class FirstKept:
-    """Finds the first refused record that retention must not delete. It works on any replica."""
+    """Finds the lowest offset at which a delay topic stores a record that its target topic has
+    refused. Retention must not delete such a record. This works on followers too."""
 
     def __init__(self) -> None:
         self._found: dict[int, tuple[bytes, int | None]] = {}

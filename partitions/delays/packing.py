@@ -50,7 +50,8 @@ def pack(records: Sequence[WaitingRecord], bytes_max: int) -> PackedBatch:
 
 
 def pack_apart(records: Sequence[WaitingRecord], bytes_max: int) -> list[PackedBatch]:
-    """Pack the records into one batch for each original batch, and split those above `bytes_max`.
+    """Pack due records into batches for the target topic: one for each batch in which they were
+    produced, split further if it exceeds `bytes_max`.
 
     Only a batch with a single record can still be too large.
     """

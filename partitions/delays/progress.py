@@ -54,11 +54,13 @@ class DeliveryProgress(NamedTuple):
 
     @property
     def horizon(self) -> int:
-        """Return the offset from which on delivery has not gone past any record."""
+        """Return an offset at and above which no delayed record has been delivered or skipped
+        yet."""
         return self.steps[-1].horizon if self.steps else 0
 
     def done_below(self, key: Key) -> int:
-        """Return the offset below which all records with this key, or an earlier one, are done."""
+        """Return the offset below which every record whose (due time, offset) is at most `key` has
+        been delivered or skipped."""
         below = 0
         for horizon, cursor in self.steps:
             if cursor < key:
@@ -82,7 +84,8 @@ class DeliveryProgress(NamedTuple):
         return DeliveryProgress(tuple(sorted([*kept, ProgressStep(horizon, cursor)])))
 
     def union(self, other: DeliveryProgress) -> DeliveryProgress:
-        """Return the progress that covers every record that is done in this one or in `other`."""
+        """Return the delivery progress in which a record counts as delivered or skipped if it does
+        so in this progress or in `other`."""
         united = self
         for horizon, cursor in other.steps:
             united = united.with_step(horizon, cursor)

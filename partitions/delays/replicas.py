@@ -29,7 +29,8 @@ from raftlog.seams import Reactor
 from raftlog.tasks import Task
 
 _TASK_NAME = "waiting rooms"
-"""This task name is the value of a metric's label, so it keeps its released spelling."""
+"""This name of the delay topics' background task is the value of a metric's label. So it keeps the
+spelling of earlier releases, in which delay topics were called waiting rooms."""
 
 
 class DelayPartition:
@@ -105,13 +106,15 @@ class DelayPartition:
 
     @property
     def delivery(self) -> PartitionDelivery | None:
-        """Return the running delivery, or None unless this replica leads and delivers."""
+        """Return the object that delivers this partition's due records, or None unless this replica
+        is the leader and has started delivering."""
         delivery = self._delivery
         return delivery if delivery is not None and delivery.state.is_current else None
 
     def leading(self) -> PartitionDelivery:
-        """Return the running delivery, or raise KafkaError(NOT_LEADER_OR_FOLLOWER) if there is
-        none."""
+        """Return the object that delivers this partition's due records. Raise
+        KafkaError(NOT_LEADER_OR_FOLLOWER) unless this replica is the leader and has started
+        delivering."""
         if (delivery := self.delivery) is None:
             text = f"this node does not deliver {self.replica.topic}-{self.replica.partition} now"
             raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER, text)
@@ -144,15 +147,15 @@ class DelayPartition:
         )
 
     def lacks_partitions(self) -> bool:
-        """Return whether the target has more partitions, so that producers spread keys differently
-        there."""
+        """Return whether this delay topic has fewer partitions than the topic into which it
+        delivers. Producers then map keys to partitions differently in the two topics."""
         with suppress(KafkaError):
             return self._targets.find(self.replica).extra_partitions > 0
         return False
 
     def backlog(self) -> DelayBacklog:
-        """Return the counts of waiting and overdue records, or the previous ones if counting needs
-        the disk."""
+        """Return how many of the partition's delayed records are undelivered, and how many are
+        overdue. If counting would have to wait for the disk, return the previous result."""
         self._refresh(self.count)
         return self._backlog
 

@@ -57,8 +57,9 @@ class LeaderState:
 
     @property
     def has_new_formats(self) -> bool:
-        """Return whether the cluster's feature level is 9 or later, so that a delay topic may write
-        the formats that were added after release 857b1237."""
+        """Return whether the cluster's feature level is 9 or later. Only then may a delay topic
+        write the newer formats of its log entries, which brokers of release 857b1237 cannot
+        read."""
         return self._level() >= DELAY_TOPIC_STATE
 
     @property
@@ -101,7 +102,8 @@ class LeaderState:
             self.replica.confirm(lambda leads: on_done(leads and self.is_current))
 
     async def committed(self) -> None:
-        """Wait until all control entries written so far are committed.
+        """Wait until all changes of the delivery state that this leader has proposed so far are
+        committed.
 
         Raise KafkaError(NOT_LEADER_OR_FOLLOWER) if the leadership ends first.
         """
@@ -109,7 +111,8 @@ class LeaderState:
             raise _deposed()
 
     def write_step(self, step: DeliveryStep) -> None:
-        """Propose the control entry that records the progress of delivery and its current plan."""
+        """Propose a Raft entry that records which of the partition's delayed records are delivered,
+        and which are being delivered now."""
         self._write(control_entries.STEP, control_entries.encode_step(step))
         self.step = step
 
@@ -121,16 +124,18 @@ class LeaderState:
         return bool(self._waiting.cancellations.due_by_offset or self._cancelling)
 
     def is_cancelled(self, offset: int) -> bool:
-        """Return whether the record is cancelled, so that the next delivery step must skip it."""
+        """Return whether the delayed record at `offset` is cancelled and must not be delivered. A
+        cancellation counts even if it is not committed yet."""
         return offset in self._waiting.cancellations.due_by_offset or offset in self._cancelling
 
     def was_cancelled(self, offset: int) -> bool:
-        """Return whether the record is cancelled, or was before delivery recently went past it."""
+        """Return whether the delayed record at `offset` is cancelled. Unlike `is_cancelled`, this
+        stays True for a while after the record's due time, when delivery has skipped it."""
         return self.is_cancelled(offset) or offset in self._waiting.cancellations.passed
 
     def cancel(self, found: Mapping[int, int]) -> None:
-        """Cancel the records in `found` (due times by offset) that no delivery step has taken
-        yet."""
+        """Cancel the delayed records in `found`, which maps offsets to due times, except those that
+        are already delivered or being delivered."""
         self._waiting.follow()
         known, done, step = self._waiting.cancellations, self._waiting.done, self.step
         self._cancelling = {

@@ -17,14 +17,14 @@ class DeliveryTarget(NamedTuple):
 
     group: int
     bytes_max: int
-    """The target accepts no batch larger than this."""
+    """The partition that receives the delayed records accepts no batch larger than this."""
     extra_partitions: int
     """The target topic has this many more partitions than the delay topic."""
 
 
 class NotAppended(KafkaError):
-    """A call to the target has failed, and it is certain that it has appended nothing and never
-    will."""
+    """An attempt to deliver delayed records to their target topic has failed, and it is certain
+    that this attempt has appended nothing and never will."""
 
 
 class Targets(Protocol):
@@ -41,17 +41,19 @@ class Targets(Protocol):
         """Return the partition to deliver to, or raise KafkaError with advice for the operator."""
 
     def bytes_max(self, group: int) -> int:
-        """Return the size of the largest batch that the target's Raft group accepts, or raise
-        KafkaError."""
+        """Return the size of the largest batch that a delay topic may deliver to the partition with
+        Raft group `group`, or raise KafkaError."""
 
     def is_deleted(self, group: int) -> bool:
-        """Return whether the target's Raft group is certainly deleted.
+        """Return whether the partition into which a delay topic delivers (Raft group `group`) is
+        certainly deleted.
 
         The result is False if this broker's metadata may merely be too old to have the group.
         """
 
     async def screen(self, group: int, records: list[WaitingRecord]) -> dict[int, str]:
-        """Return the reasons, by offset, for which the target would refuse any of these records.
+        """Validate due records against the rules of their target partition (Raft group `group`).
+        Return, by offset, the reason for each record that it would refuse.
 
         Sizes are not checked. This may raise KafkaError.
         """
@@ -64,7 +66,9 @@ class Targets(Protocol):
         time_ms: int,
         done: Callable[[int | KafkaError], None],
     ) -> None:
-        """Append to the target those batches whose numbers are above its last sequence number.
+        """Deliver `batches`, keyed by sequence number, to the target partition (Raft group
+        `group`). It only appends those with a higher number than the last one that it has from this
+        delay topic.
 
         `done` gets the new last sequence number once it is committed, or an error. A call without
         batches also checks whether the target would accept any.

@@ -27,10 +27,11 @@ from partitions.delays.progress import (
 from partitions.replicas.replica import PartitionReplica
 
 HELD_MAX: Final = 10_000
-"""At most about this many offsets behind an open transaction are read. Each further offset is
-counted as one waiting record."""
+"""To count the undelivered records beyond the last stable offset, which are not indexed yet, at
+most about this many offsets are read. Each further offset is counted as one undelivered record."""
 _HELD_PER_PAGE: Final = 16
-"""A page lists at most this many records behind an open transaction, as each costs a batch read."""
+"""One response to a listing of delayed records has at most this many from beyond the last stable
+offset. Those are not indexed, so each costs a batch read."""
 _TURN_RECORDS: Final = 256
 _TURN_BYTES: Final = 128 * 1024
 
@@ -67,13 +68,15 @@ class WaitingRecords:
         """This caches the due times, by offset, of the records that `due_ms` has read last."""
         self._held: list[Key] = []
         self._held_end = 0
-        """`_held` has the keys of the records from the last stable offset up to this offset."""
+        """The delayed records from the last stable offset up to this offset have been read into
+        `_held`, which has their (due time, offset)."""
         self._held_behind: list[int] = []
         """This has the last stable offset and the first offsets of the open transactions, as of the
         last time that the records behind those transactions were read into `_held`."""
 
     def follow(self) -> None:
-        """Apply the control entries that were committed since the last call."""
+        """Update which delayed records count as delivered or cancelled, from the Raft entries that
+        were committed since the last call."""
         log = self._replica.log
         entry = log.states.state_controls.get(control_entries.STEP)
         if entry is not self._step_entry:
@@ -104,8 +107,8 @@ class WaitingRecords:
         )
 
     def listed(self, after: Key | None, max_records: int, max_bytes: int) -> WaitingPage | None:
-        """Return a page of the waiting records after a key. It may be empty although more
-        follow."""
+        """List the next undelivered records after the (due time, offset) `after`, in order of
+        delivery. The list may be empty although more records follow."""
         self.follow()
         held, cancelled = self._read_held(), self.cancellations.due_by_offset
         records = self._index.listed(after, max_records, max_bytes, cancelled)
@@ -125,9 +128,10 @@ class WaitingRecords:
         return WaitingPage(waiting, records[-1][:2] if records else None)
 
     def due_ms(self, offset: int) -> int | None:
-        """Return the due time of the record at an offset, or None unless that record waits.
+        """Return the due time of the delayed record at `offset`, or None if no record waits for
+        delivery there.
 
-        This reads the log, so it also works while the index is being loaded.
+        This reads the log, so it also works while the due-time index is being loaded.
         """
         replica = self._replica
         if not replica.log_start_offset <= offset < replica.high_watermark:
@@ -140,7 +144,8 @@ class WaitingRecords:
         return None if due_ms is None or self.is_done(due_ms, offset) else due_ms
 
     def is_done(self, due_ms: int, offset: int) -> bool:
-        """Return whether delivery or the log start offset has gone past this record."""
+        """Return whether a delayed record no longer waits for delivery, because delivery has gone
+        past it or it is below the log start offset."""
         return offset < self._replica.log_start_offset or self._index.progress.is_done(
             due_ms, offset
         )
@@ -150,12 +155,15 @@ class WaitingRecords:
         return offset in self._times
 
     def first_offset(self) -> int | None:
-        """Return the offset below which no record waits."""
+        """Return the offset below which no record of the delay topic waits for delivery, or None
+        while its index is being loaded."""
         self.follow()
         return self._index.first_waiting_offset(self.cancellations.due_by_offset)
 
     def _read_held(self) -> list[Key]:
-        """Return the keys of the records behind an open transaction, in their order."""
+        """Return the sorted (due time, offset) of the delayed records between the last stable
+        offset and the high watermark. An open transaction keeps these out of the due-time index, so
+        they are read from the log."""
         replica = self._replica
         stable, end = replica.last_stable_offset, replica.high_watermark
         behind = [stable, *sorted(replica.log.transactions.open.values())]

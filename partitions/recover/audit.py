@@ -32,7 +32,8 @@ def record(fs: FileSystem, wall_ms: int, step: str, facts: Mapping[str, Any]) ->
 
 
 def keep_report(fs: FileSystem, wall_ms: int, text: str) -> str:
-    """Write a report durably to a new file; returns the file's name."""
+    """Durably save `text`, the JSON report of a forced recovery, in a new file of the data
+    directory, and return the file's name."""
     when = datetime.fromtimestamp(wall_ms / 1000, UTC).strftime("%Y%m%dT%H%M%S.%f")[:-3]
     name = f"recovery-{when}.json"
     file = fs.open(name, create=True)

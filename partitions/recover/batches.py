@@ -179,8 +179,9 @@ class FileScan:
 
 
 class CompactedScan(FileScan):
-    """Iterates over the intact batches and damaged ranges of a compacted file. Its offsets have
-    gaps, so only its index can confirm them."""
+    """Iterates over the intact batches and damaged byte ranges of a compacted segment file.
+    Compaction leaves gaps between offsets, so a batch's base offset cannot be verified from its
+    neighbours, but only by the checksums in the file's index."""
 
     def __init__(self, file: File, path: str, base: int, end: int, index: FileIndex | None) -> None:
         super().__init__(file, path, base, end)

@@ -1,4 +1,5 @@
-"""Compares the survivors' replicas of a group, and finds the most up-to-date one."""
+"""Compares the replicas of a Raft group on the brokers that have survived the loss of its majority,
+and finds the most up-to-date one."""
 
 from __future__ import annotations
 
@@ -41,13 +42,14 @@ class ReplicaComparison(NamedTuple):
 
     @property
     def worse(self) -> bool:
-        """Is another directory's replica more up to date?"""
+        """Whether another surviving broker has a more up-to-date replica of the Raft group than
+        this broker."""
         return self.best_rank > self.copy.rank
 
     @property
     def majority(self) -> bool:
-        """Do these directories have a majority? Then the group continues when their brokers are
-        started, and nothing is lost.
+        """Whether the surviving brokers' replicas form a majority of the Raft group's voters. If
+        so, the group continues when these brokers are started, and nothing is lost.
 
         During a change of voters, this requires a majority of the old ones as well.
         """
@@ -92,12 +94,12 @@ def _compare(
 
 
 def _preferred(own: LocalReplica, reports: Sequence[RecoveryReport]) -> int | None:
-    """Return the broker whose equally up-to-date replica should be forced instead of `own`, or
-    None.
+    """Return the node id of another surviving broker whose replica is as up to date as `own`, and
+    should be made the Raft group's only voter instead. Return None if there is none.
 
     Every survivor must make the same choice: a voter's replica, and then the one on the lowest node
-    id. The metadata and the key-value store are forced together, so a tie in one is decided by the
-    other.
+    id. The metadata log and the key-value store are recovered on the same broker, so a tie in one
+    is decided by the other.
     """
 
     def merit(report: RecoveryReport) -> tuple[bool, list[tuple[int, int]], int]:

@@ -91,7 +91,7 @@ class LocalReplica(NamedTuple):
         return replica in voters_of(self.configuration)
 
     def alone(self, me: ReplicaId) -> bool:
-        """Is this replica the only voter already?"""
+        """Return whether `me` is already the only voter of this replica's Raft group."""
         return self.configuration.voters == (me,) and not self.configuration.outgoing
 
     def can_start_alone(self, properties: Properties) -> bool:
@@ -164,8 +164,9 @@ def examine(
 
 
 def last_image(fs: FileSystem, part_bytes: int) -> MetadataImage:
-    """Return the cluster's metadata after all entries that the directory has, committed or not. The
-    image is empty if the metadata log is damaged. The disk is not changed."""
+    """Return the cluster metadata that results from applying all entries of a stopped broker's
+    metadata log, committed or not. The result is empty if that log is damaged. The disk is not
+    changed."""
     wanted, machine = (METADATA_GROUP,), MetadataStateMachine()
     found = opened(OverlayFileSystem(fs), read_properties(fs), part_bytes, wanted, Random(0))
     try:
@@ -284,7 +285,8 @@ class _Copies:
             self.logs.pop(group).close()
 
     def copy(self, group: int) -> LocalReplica:
-        """Describe the directory's replica of a Raft group, after the replay."""
+        """Describe the data directory's replica of a Raft group, as it is after the write-ahead log
+        has been replayed."""
         creation = self._creations.get(group)
         log = self.logs.get(group)
         configuration = Configuration(() if creation is None else creation.voters)

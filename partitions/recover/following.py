@@ -19,7 +19,8 @@ from raftlog.types import METADATA_GROUP
 
 
 class Following(NamedTuple):
-    """The plan for a surviving broker that follows another broker's forced recovery."""
+    """The planned changes to a surviving broker's data directory, which let it rejoin the cluster
+    after a forced recovery on another broker."""
 
     properties: Properties
     """These will be the data directory's properties after the change."""

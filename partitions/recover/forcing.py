@@ -180,8 +180,9 @@ def _check(copy: LocalReplica, me: ReplicaId, *, accept_worse: bool) -> None:
 
 
 def _own_voter(properties: Properties, address: str) -> Voter:
-    """Return this broker as the only voter of the new quorum. Its latest peer address wins over the
-    one in the properties, because an initial voter may have moved."""
+    """Return this broker's id and peer address, as the only voter of a quorum after a forced
+    recovery. `address` is preferred to the one in `properties`, because the broker may have moved
+    since it was formatted."""
     if address:
         return Voter(*properties.replica, *split(address))
     for voter in properties.voters:
@@ -199,14 +200,16 @@ def force(
     random: Random,
     bucket: Bucket = NO_BUCKET,
 ) -> None:
-    """Durably carry out a forced recovery. The caller must hold the directory's lock.
+    """Durably carry out the forced recovery `wanted`, which makes this broker's replicas the only
+    voters of their Raft groups. The caller must hold the data directory's lock.
 
     The steps are ordered so that the command can be repeated after a crash:
 
-    1. Check, first on an overlay, that the directory has not changed since the plan was made.
-    2. Checkpoint the quorums' logs (see `_save_initial_voters`).
-    3. Write the new properties. From now on the broker refuses the abandoned replicas, so they
-       cannot meet a forced log.
+    1. Check, first without writing to the disk, that the directory has not changed since the
+       recovery was planned.
+    2. Checkpoint the logs of the metadata and the key-value store (see `_save_initial_voters`).
+    3. Write the new `meta.properties`. From now on the broker refuses the former members that the
+       recovery excludes, so their logs cannot meet a recovered log.
     4. Rebuild the damaged partitions, which stay offline meanwhile, and replace the key-value
        store's log.
     5. Make the replicas the only voters, in one synced group commit of the write-ahead log.

@@ -40,18 +40,21 @@ class Abort(NamedTuple):
     producer_id: int
     first_offset: int
     marker_offset: int | None
-    """The new abort marker gets this offset. It is None if the transaction needs no marker, because
-    the log has none of its records."""
+    """The offset of the abort marker that the repair of a damaged partition writes for this
+    transaction. It is None if no marker is needed, because none of the transaction's records has
+    survived."""
 
 
 class _Doubt(NamedTuple):
     gaps: tuple[OffsetGap, ...]
-    """The transaction's marker may have been in one of these gaps."""
+    """These are the ranges of lost offsets in a damaged log that may have held a transaction's
+    commit or abort marker."""
     producer_id: int
     first_offset: int
     is_certain: bool
     last_batch: OffsetGap | None
-    """These are the offsets of the transaction's last intact batch before the gaps."""
+    """The offset range of a transaction's last intact batch before the lost offsets that may have
+    held its commit or abort marker."""
 
 
 class LostMarkers:
@@ -64,8 +67,8 @@ class LostMarkers:
         self._aborted_at = {each[:2]: each.last_offset for each in remains.aborted}
         self._doubts: dict[int, _Doubt] = {}
         self._followed: list[_Doubt] = []
-        """These transactions have lost their marker, and their producers have written again after
-        the gap."""
+        """These transactions have lost their commit or abort marker in a damaged part of the log,
+        and their producers have written again after that part."""
         self._last_batches: dict[int, OffsetGap] = {}
         self.replaced: list[OffsetGap] = []
         """After a call of `aborts`, these are the offsets of intact batches that are given up,
@@ -133,8 +136,8 @@ class LostMarkers:
                 self._doubts[producer] = doubt._replace(gaps=(*doubt.gaps, gap))
 
     def _owners(self, gap: OffsetGap) -> set[int] | None:
-        """Return the producers whose markers were in the gap, or None if its damaged bytes do not
-        tell."""
+        """Return the ids of the producers whose transaction markers were among the lost offsets
+        `gap`, or None if the damaged bytes at that place do not reveal it."""
         if not gap.damages or not all(each.head for each in gap.damages):
             return None
         headers = [parse_header(each.head) for each in gap.damages]

@@ -28,8 +28,8 @@ class Bucket(NamedTuple):
     """`get(key, position, length)` reads a range of an object. It blocks, and raises
     ObjectStoreError."""
     may_fail: bool = False
-    """If this is true, records that the object store cannot deliver are given up. Otherwise the
-    recovery is refused."""
+    """If this is true, the repair of a damaged partition continues when the object store fails, and
+    the records that it could not fetch are lost. Otherwise the repair is refused."""
 
 
 NO_BUCKET = Bucket()
@@ -89,8 +89,9 @@ def _fill(
 
 
 def _batches(segment: RemoteSegment, base: int, end: int, bucket: Bucket) -> Iterator[IntactBatch]:
-    """Yield a remote segment's batches from offset `base` up to `end`. The index is verified
-    against the checksum in the log, and each chunk against the index."""
+    """Yield the batches of a segment in tiered storage, from offset `base` up to `end`. The
+    segment's index is verified against the checksum in `segment`, and each downloaded block against
+    the checksums in that index."""
     index = RemoteIndex(segment, bucket.get(segment.index_key, 0, segment.index_size))
     first, skipped = divmod(index.points.floor_offset(base - segment.base).position, CHUNK_BYTES)
     data = b""

@@ -120,9 +120,9 @@ class Remains:
             self._take(base, record)
 
     def _described(self, base: int) -> list[Record]:
-        """Return the essential metadata records of the segment at offset `base` from the log's
-        catalog file. The catalog has a second copy of these records of the segment's `.raft`
-        file."""
+        """Return the essential Raft metadata of the segment at offset `base`, such as its start
+        position and terms. It is read from the log's catalog file, which duplicates that part of
+        each segment's own metadata file (`.raft`)."""
         rows = [
             catalog.decode_row(x) for _, x in catalog.frames(self._content(catalog.CATALOG_NAME))
         ]
@@ -241,8 +241,9 @@ class Remains:
                 self._add(entry)
 
     def _is_due(self, entry: Entry) -> bool:
-        """Return whether a control entry (a Raft entry without records) has to be copied to the
-        rebuilt log, because the log's snapshot, the manifest, does not include its effect yet."""
+        """Return whether a control entry (a Raft entry without records) has to be copied from a
+        damaged log to its replacement, because the log's snapshot does not include the entry's
+        effect yet."""
         applied = self.manifest.tier.index if isinstance(_control(entry), TierControl) else 0
         return entry.index > max(applied, self.manifest.meta.position.index)
 
@@ -308,8 +309,9 @@ class Remains:
             yield OffsetGap(offset, segment.end, tuple(damages))
 
     def batches(self) -> Iterator[IntactBatch | OffsetGap]:
-        """Yield an intact batch or a gap for all offsets after the manifest's position, in order.
-        Leader epochs are corrected so that they never fall."""
+        """Yield the damaged log's intact batches, and the ranges of lost offsets between them, in
+        offset order from the position of the log's snapshot on. Leader epochs are corrected so that
+        they never fall."""
         position = self.manifest.meta.position
         offset, epoch, damages = position.offset, position.term, []
         for found in self._found():
@@ -362,8 +364,8 @@ def _control(entry: Entry) -> Control:
 
 
 def _span(damage: DamagedBytes) -> int:
-    """Return the number of offsets in a damaged batch if two fields of its header agree on it, and
-    otherwise 0."""
+    """Return how many offsets a damaged batch covers, if its header's last offset delta and record
+    count agree on that. Otherwise return 0."""
     header = parse_header(damage.head) if damage.head else None
     return header.span if header and header.span == header.records_count else 0
 

@@ -25,12 +25,14 @@ class RecoveryReport(NamedTuple):
     copies: tuple[LocalReplica, ...]
     """These are all replicas in the directory, as they were before the forced recovery."""
     forced: tuple[int, ...] = ()
-    """These are the ids of the Raft groups that were forced."""
+    """These are the ids of the Raft groups in which a forced recovery has made this broker the only
+    voter."""
 
 
 def encode_report(report: RecoveryReport, plan: Forced | None = None) -> dict[str, Any]:
-    """Convert the report to a dictionary for `json`. `plan` adds the terms and salvages of a
-    planned or completed forced recovery."""
+    """Convert a report on a broker's replicas to a dictionary for JSON output. If `plan`, a planned
+    or completed forced recovery, is given, its new Raft terms and its repairs of damaged partitions
+    are included."""
     properties = report.properties
     terms = (
         {} if plan is None else {c.group: t for c, t in zip(plan.copies, plan.terms, strict=True)}

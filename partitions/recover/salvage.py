@@ -59,12 +59,13 @@ class Salvage(NamedTuple):
     """Rebuilding the damaged log needs this much additional disk space. It is 0 if an interrupted
     attempt has already moved the damaged files aside."""
     replaced: tuple[OffsetGap, ...] = ()
-    """These offset ranges, which are also in `lost`, are intact batches that are given up. Their
-    transactions are aborted, and the new abort markers need their offsets (see `markers`)."""
+    """These offset ranges hold intact batches, which the repair of a damaged partition nevertheless
+    drops and counts as lost. Their transactions are aborted, and no other offset is free for the
+    new abort markers."""
 
     def facts(self) -> dict[str, Any]:
-        """Describe the salvage as a dictionary for JSON, in which ranges include their last
-        offset."""
+        """Describe the planned repair of a damaged partition as a dictionary for JSON output.
+        Offset ranges in it include their last offset."""
         return {
             "name": self.copy.name,
             "damage": self.copy.offline,
@@ -119,8 +120,8 @@ def _originals(group: int, known: RecoveredGroup) -> str:
 
 
 def assess(remains: Remains, copy: LocalReplica, known: RecoveredGroup, bucket: Bucket) -> Salvage:
-    """Read all that remains of a damaged replica and plan its salvage, without changing anything.
-    Raises Misconfigured if it must not be salvaged."""
+    """Read all that remains of a damaged replica, and return a plan for rebuilding its log from the
+    intact records. Nothing is changed. Raises Misconfigured if the replica must not be rebuilt."""
     start, markers = remains.manifest.meta.position, LostMarkers(remains)
     term, end = start.term, start.offset
     non_batches: list[OffsetGap | FetchedRange] = []
@@ -154,8 +155,9 @@ def assess(remains: Remains, copy: LocalReplica, known: RecoveredGroup, bucket: 
 
 
 def set_aside(fs: FileSystem, salvage: Salvage, path: str) -> None:
-    """Durably rename the damaged partition directory `path` to `salvage.originals`. If an
-    interrupted attempt has done so already, remove the half-built log at `path` instead."""
+    """Durably move the damaged partition directory `path` out of the way, by renaming it to the
+    path `salvage.originals`. If an interrupted repair has done so already, remove its half-built
+    new log at `path` instead."""
     if not fs.exists(salvage.originals):
         fs.rename(path, salvage.originals)
     elif fs.exists(path):
@@ -251,8 +253,8 @@ class Rebuild:
         return segment._replace(size=index.size, max_timestamp=index.max_timestamp)
 
     def _epoch_of(self, batch: IntactBatch) -> int:
-        """Return the leader epoch of a compacted batch. If the manifest is lost, the epochs are
-        collected from the batches' own headers."""
+        """Return the leader epoch of a compacted batch. If the log's snapshot, which lists the
+        epochs, is lost, they are collected from the batches' own headers."""
         offset, epochs = batch.header.base_offset, self._epochs
         own = max(0, min(batch.header.leader_epoch, self._remains.manifest.meta.position.term))
         if not self._remains.has_manifest and (not epochs or own > epochs[-1][0]):

@@ -127,8 +127,9 @@ class SimBroker:
         self.replica = ReplicaId(node, Random(f"directory/{world.seed}/{node}").randbytes(16))
         self.disk = VirtualDisk(Random(f"disk/{world.seed}/{node}"))
         self.latency: Latency = steady_disk
-        """This function picks a random latency for each disk job, from the broker's next start on.
-        `slow` also changes it for the running process."""
+        """This function picks a random latency for each background disk operation, such as a
+        sync, from the broker's next start on. The method `slow` also changes it for the running
+        process."""
         self.read_latency: Callable[[Random], int] = steady_reads
         """This draws the latency of a read that misses the page cache."""
         self.waits_for_disk: list[str] = []
@@ -141,9 +142,10 @@ class SimBroker:
         self._truncated: set[str] = set()
         self.process: VirtualProcess | None = None
         self.process_kind: type[VirtualProcess] = VirtualProcess
-        """The next start creates a process of this class."""
+        """The broker's next start creates its simulated process from this class."""
         self.spare_descriptors = 1 << 20
-        """How far `ulimit -n` is above the least that a broker needs, from the next start on."""
+        """The simulated limit on open files (`ulimit -n`) is this much above the minimum that a
+        broker needs. A change takes effect at the broker's next start."""
         self.bucket: MemoryBucket | None = None
         """If set, object stores that the broker opens from now on use this bucket instead of the
         cluster's."""
@@ -162,7 +164,8 @@ class SimBroker:
         users."""
         self.unsynced_bytes = FileLimits().unsynced_bytes
         self.on_start: Callable[[SimBroker], None] = lambda _: None
-        """This is called at each start with the new `broker`, before that applies any entry."""
+        """This callback runs at each start of the simulated process, before the new broker applies
+        any Raft log entry."""
         self.peer_address = f"{host_of(node)}:{PEER_PORT}"
         self._connections = self._disks = self._formattings = 0
         self._traced_version = 0
@@ -174,8 +177,8 @@ class SimBroker:
 
     @property
     def has_given_up(self) -> bool:
-        """Whether the broker was started on a snapshot of a disk, and has found and marked that
-        directory as stale. Its exit is then expected, and no failure."""
+        """Whether the broker was started on a snapshot of a disk, and has marked its data directory
+        as out of date. The broker's exit is then expected, and is no failure."""
         return self.is_copy and self.disk.exists(stale_directory.FILE_NAME)
 
     def format(self, voters: list[SimBroker], recovery: str = "") -> None:
@@ -192,8 +195,8 @@ class SimBroker:
         write_properties(self.disk, properties._replace(formatting=formatting))
 
     def wipe(self) -> None:
-        """Replace the disk with an empty one that keeps the old directory id, which is an
-        operator's mistake. The caller formats it."""
+        """Replace the broker's disk with an empty one, but keep the old data directory's id, as an
+        operator might by mistake. The caller formats the new disk."""
         directory = self.replica
         self.lose_disk()
         self.replica = directory
@@ -295,8 +298,9 @@ class SimBroker:
 
     @contextmanager
     def _in_job(self) -> Iterator[None]:
-        """Count the enclosed disk reads as off the event loop, because a real object store does
-        them in its threads."""
+        """Mark the disk reads inside this context as running off the event loop, so that they do
+        not count as blocking it. A real object store client reads the files that it uploads in
+        worker threads."""
         process = self.process
         assert process is not None
         process.in_job = True
@@ -387,7 +391,8 @@ class SimBroker:
         self._world.streams.kill(process)
 
     def slow(self, latency: Latency, *, on_loop: bool = False) -> None:
-        """Set the latency of storage jobs, now and after restarts.
+        """Set the latency of the broker's background disk operations, such as syncs, now and after
+        restarts.
 
         With `on_loop`, a sync on the event loop takes as long. Otherwise such a sync takes no time.
         """

@@ -155,7 +155,7 @@ class SimCluster:
         return None
 
     async def all_alive(self) -> None:
-        """Wait until every running broker's image lists all brokers as live."""
+        """Wait until the cluster metadata on every running broker lists all brokers as unfenced."""
         while any(
             len(broker.broker.metadata.image.unfenced()) < len(self.brokers)
             for broker in self.running()
@@ -165,8 +165,8 @@ class SimCluster:
     # --- faults
 
     def damage(self, node: int, topic: str, partition: int, random: Random) -> bool:
-        """Flip a bit in a segment or sidecar file of a replica. Return False if there is no
-        accessible file with data."""
+        """Flip a bit in one of a replica's segment files (`.log`) or in a segment's Raft metadata
+        file (`.raft`). Return False if there is no accessible file with data."""
         disk = self.brokers[node].disk
         sizes = {}
         with suppress(NotADirectoryError, PermissionError):

@@ -86,7 +86,9 @@ class SimConsumer:
         return end
 
     async def _skip_deleted(self, partition: int) -> None:
-        """Skip deleted records; any other gap is an error."""
+        """After an out-of-range fetch, move the consumer forward to the partition's log start
+        offset. Raise Violation if the consumer is not below that offset, because the log must then
+        have lost records at its end."""
         start = await self._client.list_offsets(self._topic, partition, EARLIEST)
         values = self.values[partition]
         if start <= len(values):

@@ -56,7 +56,8 @@ class PeerEvents(Protocol):
 
 @dataclass(slots=True, eq=False)
 class _Dial:
-    """A connection to open to one node."""
+    """A connection that a simulated broker has to open to another broker, with the number of failed
+    attempts."""
 
     node: int
     connection_kind: int
@@ -65,7 +66,7 @@ class _Dial:
 
 @dataclass(slots=True)
 class _Link:
-    """The connections to one node."""
+    """The open connections from a simulated broker to one other broker."""
 
     replica: ReplicaId
     incarnation: int
@@ -74,7 +75,8 @@ class _Link:
 
 
 class SimMesh:
-    """Implements `engine.Transport` for one incarnation of a broker."""
+    """Simulates one broker's connections to the other brokers, from the start of its process until
+    its exit. It implements the Raft engine's `Transport` interface."""
 
     def __init__(
         self,
@@ -99,7 +101,8 @@ class SimMesh:
         """For each node, this has the reason why its latest refused handshake was refused."""
         self.identities = Identities(me, lambda node: node in self.connected())
         self.events: PeerEvents
-        """This receives the peers' connections and frames. Set it before calling `start`."""
+        """These callbacks are invoked when another broker connects, disconnects or sends a frame.
+        Set them before calling `start`."""
 
     def start(self) -> None:
         """Start to accept connections."""

@@ -27,8 +27,9 @@ _POLL_US = 50_000
 
 
 class BucketWatch:
-    """Watches the simulated object store, and raises Violation as soon as a segment's object is
-    overwritten with other bytes, or is deleted while a log or a manifest still lists it."""
+    """Watches the simulated object store, and raises Violation as soon as an uploaded segment is
+    overwritten with other bytes, or is deleted while it is still in use. It is in use while a
+    partition's log or its manifest (its list of segments in the object store) refers to it."""
 
     def __init__(self, cluster: SimCluster, topic: str) -> None:
         """Start watching the bucket. `topic` must exist, and its tiering must never be turned
@@ -103,8 +104,9 @@ class BucketWatch:
         self._bucket.objects.pop(key, None)
 
     def _listed(self, prefix: str) -> tuple[RemoteSegment, ...]:
-        """Return the segments that the root object of a partition's newest manifest lists itself,
-        which are the most recent ones."""
+        """Return the most recent remote segments of the partition that is stored under `prefix`.
+        Its manifest (list of remote segments) can span several objects, and only the newest root
+        object is read."""
         objects = self._bucket.objects
         heads = [key for key in objects if key.startswith(f"{prefix}/m") and parse_head(key)]
         return decode_head(prefix, max(heads), objects[max(heads)])[1].segments if heads else ()
@@ -121,8 +123,8 @@ def folder_of(cluster: SimCluster, topic: str) -> str:
 
 
 async def stored_manifest(cluster: SimCluster, prefix: str) -> RemoteManifest | ObjectStoreError:
-    """Read a partition's manifest as a restore would now, from a copy of the bucket that never
-    fails."""
+    """Read a partition's manifest (its list of remote segments) from the simulated object store, as
+    a restore would now. Injected object store failures do not affect this read."""
     copy, found = MemoryBucket(), Promise[RemoteManifest | ObjectStoreError]()
     objects = cluster.world.bucket.objects
     copy.objects = {key: data for key, data in objects.items() if key.startswith(f"{prefix}/")}
@@ -133,9 +135,10 @@ async def stored_manifest(cluster: SimCluster, prefix: str) -> RemoteManifest | 
 
 
 async def check_objects(cluster: SimCluster, topic: str, partitions: int) -> None:
-    """Wait until every sealed segment of the topic is uploaded, the bucket has only the segments
-    that the partitions' logs list, and each partition's manifest lists the same. Raises Violation
-    if an object is lost, or after a timeout."""
+    """Wait until the topic's tiered storage is consistent: every closed segment is uploaded, the
+    object store has only the segments that the partitions' logs list, and each partition's manifest
+    (the list of segments in the object store) agrees. Raises Violation if an object is lost, or
+    after a timeout."""
     give_up = cluster.reactor.now_us() + SETTLE_US
     for partition in range(partitions):
         while fault := await _fault_of(cluster, topic, partition):
@@ -193,8 +196,9 @@ def _fault_of_named(bucket: MemoryBucket, replica: PartitionReplica, stored: set
 
 
 def _may_stay(key: str, leader: PartitionReplica) -> bool:
-    """Return whether an object that the log does not list may remain: a leader keeps its own failed
-    uploads until the log start has passed them."""
+    """Return whether the object `key` may stay in tiered storage although the partition does not
+    list it as a remote segment. A leader keeps its own failed uploads until the log start offset
+    has passed them."""
     name = parse_key(key)
     return (
         name is not None and name.term == leader.leader_epoch and name.end > leader.log_start_offset

@@ -29,8 +29,8 @@ class Timestamps(Enum):
         return now_ms - OLD_MS if self is Timestamps.OLD else now_ms
 
     def finish(self, batch: bytearray) -> bytes:
-        """Return the batch's bytes, after clearing its header's timestamp if this is
-        UNSET_MAXIMUM."""
+        """Return the bytes that a simulated producer sends for `batch`. In the mode UNSET_MAXIMUM,
+        the maximum timestamp in the batch's header is first set to -1."""
         if self is Timestamps.UNSET_MAXIMUM:
             set_create_time(batch, NO_TIMESTAMP)
         return bytes(batch)

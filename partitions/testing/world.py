@@ -23,7 +23,8 @@ _SPLIT = 0.125
 
 
 class SimWorld:
-    """Virtual time, network and trace. The address of a broker is its node id."""
+    """The environment that simulated brokers and clients share: a virtual clock, a virtual network,
+    and a trace that records all events. A broker's network address is its node id."""
 
     def __init__(self, seed: int, *, whole_trace: bool = True) -> None:
         self.seed = seed
@@ -37,11 +38,13 @@ class SimWorld:
         )
         self.trace = Trace(whole=whole_trace)
         self.bucket = MemoryBucket(self.reactor)
-        """Every object store URL in the cluster's settings leads to this bucket."""
+        """This in-memory bucket is the simulated cluster's object storage, whatever URL the brokers
+        are configured with."""
         self.endings: list[tuple[int, str]] = []
         """The address and the reason of each broker that has ended its own process."""
         self.bad_messages: list[tuple[int, str]] = []
-        """The address and the fault of each message that a Raft group has refused."""
+        """For each message that a Raft group has rejected as invalid, this has the broker's network
+        address and the reason."""
         self._leaders: dict[tuple[int, int], int] = {}
 
     def for_another_cluster(self) -> SimWorld:

@@ -32,8 +32,9 @@ class Sign(NamedTuple):
 
     @property
     def is_difference(self) -> bool:
-        """Return whether this loss of data makes the restore count as differing from the backed-up
-        cluster. Otherwise the user only gets a notice."""
+        """Return whether this warning about lost data is serious enough for the restore to be
+        reported as inexact. Otherwise it is only informational, as it always is for records removed
+        with DeleteRecords."""
         return self.is_grave and not self.is_trim
 
 

@@ -1,5 +1,5 @@
-"""Checks that the segments of a recovery point still exist, by listing a few pages in each
-cycle."""
+"""Checks that the segments which a recovery point needs still exist in the object store. Each round
+of a backup lists only a small part of them."""
 
 from __future__ import annotations
 
@@ -21,9 +21,10 @@ async def audit(
 ) -> tuple[Audited, dict[SourcePartition, OffsetSpan]]:
     """Check that the object store still has some of the segments that a recovery point needs.
 
-    Each backup cycle checks only a few pages of the listing, starting where the cycle that wrote
-    `point` stopped. As soon as one partition has a gap, all partitions are checked. Returns where
-    the next cycle continues, and for each damaged partition its last range of missing offsets.
+    Each backup cycle (round of copying) makes only a few list requests, starting where the cycle
+    that wrote `point` stopped. As soon as one partition lacks a segment, all partitions are
+    checked. Returns where the next cycle continues, and for each damaged partition its last range
+    of missing offsets.
     """
     copies = {
         layout.folder_of(partition, copy.generation): (partition, span)

@@ -20,8 +20,8 @@ READS_MAX: Final = 10
 
 
 class Decisions(Struct, frozen=True, kw_only=True):
-    """Records which objects of a backup are *condemned* (may be deleted at any time), and which
-    copies writers must continue.
+    """Records which objects of a backup a prune may delete at any time (they are *condemned*), and
+    to which stored copy of each partition backup processes must append.
 
     A *generation* numbers the copies of a partition: it rises when the partition is copied again
     from its start. Every field only grows, so any two `Decisions` can be merged, in any order.

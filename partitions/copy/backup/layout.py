@@ -140,8 +140,8 @@ class RecoveryPoint(Struct, frozen=True, kw_only=True):
     def partitions(
         self,
     ) -> Iterator[tuple[SourceTopic, SourcePartition, PartitionCopy, OffsetSpan]]:
-        """Yield topic, partition, copy and offset range for each partition that this recovery point
-        holds."""
+        """Yield four things for each partition in this recovery point: its topic, its id, where the
+        backup stores its records, and their offset range."""
         for topic in self.description.topics:
             for (topic_partition, span), copy in zip(
                 topic.spans(), self.copies[topic.id], strict=True

@@ -25,7 +25,8 @@ class Scratch(Protocol):
         memory."""
 
     def get(self, position: int) -> bytes:
-        """Read a block back. Raises CopyError."""
+        """Return the block that `put` has stored at `position` in this temporary storage. Raises
+        CopyError."""
 
 
 class PackedList(Generic[T]):
@@ -37,7 +38,8 @@ class PackedList(Generic[T]):
     ) -> None:
         self._kind: Any = kind
         self._blocks: list[bytes | int] = []
-        """Each entry is a compressed block, or the block's position in the scratch space."""
+        """These blocks hold the list's items. Each is either compressed bytes in memory, or the
+        position of those bytes in temporary storage outside memory."""
         self._scratch = scratch
         self._count = 0
         self.extend(items)

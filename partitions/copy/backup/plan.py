@@ -211,10 +211,11 @@ def _has_records(topics: Iterable[SourceTopic], plan: RestorePlan) -> bool:
 
 
 def _name_omissions(plan: RestorePlan) -> None:
-    """Add a message to the plan for everything that the source had and the recovery point lacks.
+    """Add a message to the restore's plan for everything that the backed-up cluster had and its
+    recovery point lacks.
 
-    It counts as a difference if more permissions or a passphrase would have saved it, and otherwise
-    as a notice.
+    An omission makes the restore count as inexact if more permissions or a passphrase would have
+    avoided it. Otherwise it is only informational.
     """
     description, names = plan.description, {topic.name for topic in plan.description.topics}
     absent_topics = [str(fault) for fault in plan.point.faults if fault.topic not in names]
@@ -293,8 +294,8 @@ async def _named(
 def copy_in(
     point: RecoveryPoint | None, topic_partition: SourcePartition
 ) -> tuple[layout.PartitionCopy, OffsetSpan] | None:
-    """Return a recovery point's copy of a partition and its offset range, or None if it has
-    none."""
+    """Return where the backup stores a partition's records according to a recovery point, and their
+    offset range. Return None if the recovery point lacks that partition."""
     copies = point.copies.get(topic_partition.topic_id, []) if point else []
     if (
         point is None
@@ -349,12 +350,12 @@ async def _partition(
     choice: RestoreSelection,
     topic_partition: SourcePartition,
 ) -> OffsetSpan:
-    """Choose the segments of one partition, store them in the plan, and return the offset range to
-    restore.
+    """Choose the backup's segments from which one partition is restored, store them in `plan`, and
+    return the offset range to restore.
 
-    For example, the point before the chosen time ends at offset 100, and the point after it at 150.
-    Everything below 100 is restored, whatever its timestamps. From there the range extends to the
-    first record that is later than the chosen time.
+    For example, the recovery point before the requested time ends at offset 100, and the one after
+    it at 150. Everything below 100 is restored, whatever its timestamps. From there the range
+    extends to the first record that is later than the requested time.
     """
     where = f"{origin.topic.name}-{topic_partition.partition}"
     before, after = copy_in(origin.before, topic_partition), copy_in(origin.after, topic_partition)

@@ -56,8 +56,8 @@ class Pruned(NamedTuple):
     objects: int
     bytes: int
     topics: list[str]
-    """The names of deleted topics that only the removed points contained, and that can no longer be
-    restored."""
+    """The names of deleted topics that can no longer be restored, because only the recovery points
+    that this prune removes contained them."""
     notices: list[str]
     refused_objects: int = 0
     """The number of objects that the object store refused to delete. The other counts exclude
@@ -85,7 +85,8 @@ class _Needs:
 
     def __init__(self, oldest_key: str = "") -> None:
         self.starts: dict[tuple[SourcePartition, int], int] = {}
-        """Maps (partition, generation) to the lowest offset that any of the points needs."""
+        """Maps (partition, generation) to the lowest offset that any of the collected recovery
+        points needs. A generation is the number of one of the backup's copies of that partition."""
         self.names: dict[str, str] = {}
         self.damage: dict[str, BackupDamaged] = {}
         self._files_from = layout.first_file_key(oldest_key) if oldest_key else ""
@@ -170,8 +171,8 @@ class _Prune:
         return Pruned(gone, left, count, size, topics, self._notices, *refusals)
 
     def _on_denied(self, key: str, error: ObjectAccessDenied) -> None:
-        """Count an object that the store refuses to delete. It stays condemned, so the next prune
-        retries it."""
+        """Record that the object store has denied the deletion of `key`. The object stays marked as
+        removable, so the next prune of the backup tries again."""
         self._refused.add(key)
         self._refusal = str(error)
 
@@ -223,8 +224,8 @@ class _Prune:
         return sum(each < key for each in _keys(points))
 
     async def _clock_error_ms(self, newest_ms: int) -> int:
-        """Return how far the local clock is ahead of both the last writer's and the object store's,
-        or 0 if it is plausible.
+        """Return how far the local clock is ahead of both `newest_ms`, the time of the latest
+        backup, and the object store's clock. Return 0 if the difference is plausible.
 
         A clock that runs ahead would make all recovery points look old.
         """

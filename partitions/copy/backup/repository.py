@@ -40,7 +40,8 @@ AT_ONCE: Final = 16
 PAUSES_S: Final = (0.2, 1.0, 3.0, 6.0)
 """A failed request to the object store is retried after each of these pauses."""
 DISCARD_PAUSE_S: Final = 600.0
-"""After `discard` has failed to delete an object, it makes no further attempt for this long."""
+"""After an optional deletion of a backup's leftover objects has failed, no further one is attempted
+for this many seconds."""
 
 
 class ObjectAccessDenied(CopyRefused):
@@ -285,7 +286,8 @@ class Repository:
         return found
 
     async def why_empty(self) -> BackupMissing:
-        """Return the error for a URL without recovery points."""
+        """Return the error for a backup URL without recovery points. It says whether a backup was
+        begun there and not finished, or none exists."""
         if await self.listed(layout.SOURCES):
             return BackupMissing(
                 "the backup there is not finished: `quorate backup create` continues it"

@@ -103,7 +103,8 @@ class BackupRestore:
         options: RestoreOptions,
     ) -> None:
         self.store: bytes | None = None
-        """The snapshot of the key-value store, which the caller restores."""
+        """The backup's snapshot of the brokers' key-value store, or None. This class only loads it,
+        and the caller restores it."""
         self.additions = schemas.Additions()
         """The saved schemas to merge into the target cluster's schema registry. There are none if
         the registry's topic is itself restored record by record."""
@@ -203,8 +204,9 @@ class BackupRestore:
         return faults
 
     async def _compare_schemas(self) -> None:
-        """Read the registry again and report missing schemas, because clients could change it while
-        the records were copied."""
+        """Check that the target cluster's schema registry has the restored schemas, and report
+        those that are missing. Clients could have changed the registry while the records were
+        restored."""
         if self._adds_schemas or self.additions.versions:
             registry = await schemas.read_registry(self._client, self._registry_name)
             for text in self.additions.differences(registry):
@@ -492,7 +494,8 @@ class BackupRestore:
         self._adds_schemas = bool([*self.additions.lacking(self._registry, self.target.differs)])
 
     async def _history(self, origin: TopicOrigin) -> schemas.RegistryHistory | None:
-        """Replay the saved schema registry up to the time to which a topic is restored.
+        """Rebuild the state that the backed-up schema registry had at the time to which a topic is
+        restored, by applying the saved records of the registry's topic.
 
         Schemas registered later are included, in case clocks differ, but later deletions are not
         applied.

@@ -41,11 +41,11 @@ class BackupSource:
         *,
         on_damage: Callable[[str], None] | None = None,
     ) -> None:
-        """Serve `segments`, which must cover each partition's offsets in `description`. A segment
-        without a key is missing.
+        """Prepare to read the stored `segments` for a restore. They must cover each partition's
+        offsets in `description`, and one without an object key stands for missing offsets.
 
-        If `on_damage` is given, it gets a message about each lost range, which then becomes a gap
-        instead of a fault.
+        Missing or damaged offsets normally fail the restore of their topic. If `on_damage` is
+        given, they are skipped instead, and it gets a message about each range.
         """
         self._on_damage = on_damage
         self._repository = repository
@@ -71,8 +71,8 @@ class BackupSource:
     async def read(
         self, wanted: Mapping[SourcePartition, WantedRange], bytes_max: int
     ) -> dict[SourcePartition, CopyChunk | CopyFaultCause]:
-        """Read the next chunk of each wanted partition, about `bytes_max` in all. Small segments
-        are joined into one chunk."""
+        """Read the next batches of each wanted partition from the backup, about `bytes_max` in all.
+        The batches of several small segments are returned together."""
         found: dict[SourcePartition, CopyChunk | CopyFaultCause] = {}
         chosen: list[tuple[SourcePartition, BackupSegment, int]] = []
         for partition, (position, end) in wanted.items():

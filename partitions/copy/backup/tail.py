@@ -1,4 +1,5 @@
-"""Reads the end of a partition's copy back, so that a writer can compare it with the source."""
+"""Reads a partition's last records back from a backup, so that the backup process can compare them
+with the source cluster before it appends more."""
 
 from __future__ import annotations
 

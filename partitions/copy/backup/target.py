@@ -76,18 +76,19 @@ class BackupTarget:
 
     @property
     def has_published(self) -> bool:
-        """Return whether this writer has published at least one recovery point."""
+        """Return whether this backup process has stored at least one recovery point."""
         return bool(self._published)
 
     async def begin(
         self, description: ClusterDescription, positions: dict[SourcePartition, CopyPosition]
     ) -> dict[str, CopyFaultCause]:
-        """Set `positions` to where each partition's copy continues in this cycle.
+        """Begin a backup cycle, by setting `positions` to the offsets from which each partition is
+        copied.
 
-        The candidates are this writer's own positions and those of earlier recovery points. The
-        newest one wins that a prune has not condemned, that has lost no segments, and that no full
-        copy has replaced. If none is left, the partition is copied again from its start, as a new
-        generation.
+        The candidates are this process's own positions and those of earlier recovery points. The
+        newest one wins whose stored segments are complete, are not marked for deletion by a prune,
+        and were not replaced by a `--full` backup. If none is left, the partition is copied again
+        from its start, into a new folder.
         """
         cycles, now_ms = self.cycles, self._repository.network.wall_ms()
         await cycles.claim(description.cluster_id)
@@ -236,8 +237,8 @@ class BackupTarget:
         chunks: Mapping[SourcePartition, CopyChunk],
         positions: Mapping[SourcePartition, CopyPosition],
     ) -> dict[SourcePartition, CopyFaultCause]:
-        """Store each chunk as a segment, and return a fault for each chunk with a batch that is too
-        large to restore."""
+        """Store each partition's batches in the backup as one object. Return a fault for each
+        partition that has a batch which is too large to restore."""
 
         async def put(partition: SourcePartition, chunk: CopyChunk) -> None:
             folder = layout.folder_of(partition, positions[partition].generation)

@@ -192,7 +192,7 @@ def _within(segments: Iterable[BackupSegment], spans: list[OffsetSpan]) -> Itera
 
 
 class _Reader:
-    """Reads objects, and notes those that are missing or damaged."""
+    """Reads the objects of a backup to verify it, and records which are missing or damaged."""
 
     def __init__(
         self, repository: Repository, pace: CopyPace, on_progress: Callable[[int], None]
@@ -201,8 +201,8 @@ class _Reader:
         self.lost: list[tuple[_Copy, CopyFaultCause]] = []
         self.damage: dict[str, str] = {}
         self.sealed: bytes | None = None
-        """The newest encrypted file, on which the passphrase is tested. Earlier files may have had
-        another passphrase."""
+        """The content of the backup's newest encrypted file, which is decrypted to test the user's
+        passphrase. Earlier files may have had another passphrase."""
         self._repository = repository
         self._pace = pace
         self._on_progress = on_progress

@@ -19,8 +19,8 @@ from partitions.copy.model import BackupDamaged, CopySource, CopyUnavailable, Of
 from raftlog.backoff import Backoff
 
 PAUSES_S: Final = 1.0, 30.0
-"""After a failure of the object store, the next cycle waits for a backoff between these two
-bounds."""
+"""After a failure of the object store, the next backup cycle (round of copying) waits for a backoff
+between these two bounds, in seconds."""
 ATTEMPTS: Final = 6
 """A backup cycle is attempted at most this many times if prunes or other writers keep invalidating
 it."""
@@ -54,10 +54,11 @@ class BackupWriter(Copier):
         self._pause_s = 0.0
 
     async def cycle(self) -> CopyCycle:
-        """Run one backup cycle, after a backoff if the last one failed.
+        """Run one round of the backup, after a backoff if the last one failed.
 
-        Once a published recovery point has proved the URL and the credentials right, every error of
-        the object store is raised as the transient CopyUnavailable.
+        Once this process has stored a recovery point, the backup's URL and credentials are known to
+        be right. From then on, every error of the object store is raised as the transient
+        CopyUnavailable.
         """
         if self._pause_s:
             await self._network.sleep(self._pause_s)

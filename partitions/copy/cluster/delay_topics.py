@@ -114,8 +114,9 @@ def stateless_text(delay_topic: str, *, redelivers: bool) -> str:
 
 
 def repeats_text(delay_topic: str, target: str) -> str:
-    """Return the warning for a delay topic that may deliver twice, because its state is older than
-    the copy of its target."""
+    """Return the warning that a restored or mirrored delay topic may deliver some records twice.
+    That happens if its list of delivered records was read before the last deliveries that were
+    copied with its target topic."""
     return f"the last records that {delay_topic} has delivered may arrive twice in {target}"
 
 

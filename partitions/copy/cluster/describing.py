@@ -180,7 +180,8 @@ async def with_entries(
 async def _with_doubts(
     client: Client, found: ClusterDescription, wanted: Callable[[str], bool], *, sees_groups: bool
 ) -> ClusterDescription:
-    """Add warnings to the description if brokers may have hidden topics or groups from this user.
+    """Return the cluster description `found`, with warnings added if ACLs may have hidden topics or
+    groups from the client's user.
 
     Brokers list all groups for a user who may describe the cluster, which is also the permission to
     read the ACLs.

@@ -76,8 +76,8 @@ class GroupWriter:
         self._written: dict[str, Offsets] = {}
 
     def forget(self) -> None:
-        """Clear the cache of written offsets, so that the next `write` also checks groups that have
-        not moved."""
+        """Clear the cache of group offsets written to the target cluster. The next `write` then
+        also checks the groups whose offsets have not changed in the source."""
         self._written = {}
 
     async def write(self, groups: list[tuple[CopiedGroup, Offsets]]) -> None:

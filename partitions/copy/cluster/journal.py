@@ -159,8 +159,8 @@ class MirrorJournal:
         await self.catch_up()
 
     async def catch_up(self) -> None:
-        """Read the journal records that other copiers have appended meanwhile. Concurrent calls are
-        safe."""
+        """Read the records that other mirror processes have appended to the journal topic since the
+        last read. Concurrent calls are safe."""
         if self.exists and not self.is_denied:
             with self._unless_denied():
                 await self._read()
@@ -184,8 +184,9 @@ class MirrorJournal:
                 raise CopyUnavailable(f"{JOURNAL} cannot be read at offset {before}")
 
     async def record(self, section: str, changes: Mapping[str, list[str] | None]) -> None:
-        """Append the changed values of a section to the journal, and wait until they are durable.
-        None removes a key."""
+        """Append `changes` to the named section of the mirror's journal (the topic that records
+        what mirrors have written), and wait until they are durable. Unchanged values are skipped,
+        and None removes a key."""
         known = self.section(section)
         written = [
             Record(

@@ -252,10 +252,11 @@ class Additions:
     def _lacking_versions(
         self, state: RegistryState, differs: Callable[[str], None]
     ) -> Iterator[Record]:
-        """Yield the records for the subject versions that the registry lacks.
+        """Yield the records that add the restored subject versions to a schema registry, `state`,
+        as far as it lacks them.
 
-        A subject whose versions have diverged there keeps its latest version. It only gets the
-        schemas whose ids are missing, as soft-deleted versions.
+        If a subject has different versions there than in the backup, it keeps its latest version.
+        It only gets the schemas whose ids are missing, as soft-deleted versions.
         """
         referred = {
             subject_version for each in self.versions for subject_version in each.schema.targets()

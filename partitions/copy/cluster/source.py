@@ -57,8 +57,8 @@ from partitions.records import parse_header, split_batches
 from raftlog.thresholds import threshold
 
 PARTITION_BYTES = threshold(4 * 1024 * 1024, tiny=(2000,))
-"""A fetch requests at most this many bytes per partition, which limits a chunk unless a single
-batch is larger."""
+"""A fetch from the source cluster requests at most this many bytes per partition. The response only
+exceeds that if a single batch is larger."""
 WAIT_MS: Final = 250
 CHECKS_AT_ONCE: Final = 16
 CHECK_BYTES: Final = 1024 * 1024
@@ -162,11 +162,12 @@ class ClusterSource:
     async def _purges(
         self, read: Mapping[SourcePartition, CopyChunk | CopyFaultCause]
     ) -> dict[SourcePartition, CopyFaultCause]:
-        """Reclassify deleted records as a harmless purge where every consumer group had already
-        read them.
+        """Find the partitions in `read` whose records were deleted in the source before they were
+        copied, but after every consumer group had read them. Return a harmless cause (PURGED) for
+        each.
 
-        The groups' offsets are read again, because an application commits just before it purges, so
-        those in the cycle's description are too old.
+        The groups' offsets are fetched again, because an application commits just before it deletes
+        records. The offsets from the start of this round of copying would be too old.
         """
         overtaken = {
             topic_partition: cause

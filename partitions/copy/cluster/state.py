@@ -68,10 +68,12 @@ HAS_MEMBERS: Final = (ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.NON_EMPTY_GROUP)
 
 
 class StateWriter:
-    """Adds the settings, ACLs, quotas and users that a target cluster lacks.
+    """Adds the settings, ACLs, quotas and users that the target cluster of a restore or mirror
+    lacks.
 
-    An existing entry with another value is kept and reported. It is only changed or removed to
-    follow the source if the journal shows that a mirror wrote it.
+    One that exists there with another value is kept and reported. It is only changed or removed to
+    follow the source if a mirror wrote it, according to the journal topic in which mirrors record
+    their writes.
     """
 
     def __init__(
@@ -83,16 +85,17 @@ class StateWriter:
         differs: Callable[[str], None],
         in_use: Callable[[ClusterDescription, CopySubject], Awaitable[InUse]] | None = None,
     ) -> None:
-        """Write through `client`. A restore passes no `journal`.
+        """Prepare to write to the cluster of `client`. `journal` is a mirror's record of what it
+        has written, and None for a restore.
 
         `acting` names the settings with side effects that may be copied. `differs` is called with a
         message for each difference from the source. `in_use` is called before each change, to learn
-        which entries must stay as they are.
+        which settings, ACLs, quotas and users must stay as they are.
         """
         self.differs = differs
         self.refusals = 0
-        """The number of changes that the target has refused, not counting those refused because a
-        group has members."""
+        """The number of changes that the target cluster has refused, not counting those refused
+        because a consumer or share group has active members."""
         self._client = client
         self._journal = journal
         self._acting = acting
@@ -105,8 +108,9 @@ class StateWriter:
         self._written = {}
 
     async def attempt(self, what: str, work: Awaitable[None]) -> None:
-        """Await a change of the target, and report a definite refusal as a difference. Retriable
-        errors and unknown outcomes are raised."""
+        """Await `work`, a request that changes the target cluster. If the cluster definitely
+        refuses it, record a message that `what` was not copied. Retriable errors and unknown
+        outcomes are raised."""
         try:
             await work
         except ClientError as error:
@@ -269,8 +273,9 @@ class StateWriter:
     async def _write_settings(
         self, kind: ConfigOwnerType, changes: list[Setting], removals: list[Setting]
     ) -> None:
-        """Apply changes and removals of settings. A group's go in one request, because they depend
-        on each other, and the cluster's one by one."""
+        """Apply changes and removals of group or cluster-wide settings in the target cluster. All
+        settings of one group go in one request, because they depend on each other. Cluster-wide
+        settings are sent one by one."""
         values = {each.thing: each.value for each in changes} | dict.fromkeys(
             [each.thing for each in removals]
         )

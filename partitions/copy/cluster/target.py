@@ -143,8 +143,8 @@ class ClusterTarget:
     # --- topics
 
     async def existing(self) -> dict[str, tuple[describing.Listed, describing.Entries]]:
-        """Return the metadata and settings of the target's topics by name, without internal topics
-        and the journal."""
+        """Return the metadata and settings of the target cluster's topics by name, without internal
+        topics and `__mirror_journal`, in which mirrors record their writes."""
 
         async def attempt() -> dict[str, tuple[describing.Listed, describing.Entries]]:
             metadata = await describing.latest_metadata(self._client)
@@ -364,8 +364,8 @@ class ClusterTarget:
         """Discard what is cached about the target cluster, and remove each entry of `positions`
         that no longer matches its partition's end offset there.
 
-        Others may have changed the target, and a forced recovery of a partition may have lost
-        records there.
+        Other clients may have changed the target cluster, and the forced recovery of a partition
+        after a lost majority may have dropped records there.
         """
         self.state.forget()
         self._groups.forget()
@@ -461,8 +461,8 @@ class ClusterTarget:
         chunks: Mapping[SourcePartition, CopyChunk],
         positions: Mapping[SourcePartition, CopyPosition],
     ) -> dict[SourcePartition, CopyFaultCause]:
-        """Import the chunks at their original offsets, and return a fault for each partition that
-        failed."""
+        """Append each partition's batches to the target cluster at their original offsets, and
+        return a fault for each partition that failed."""
         calls: list[dict[SourcePartition, imports.ImportPiece]] = []
         size = CALL_BYTES
         for partition, chunk in chunks.items():
@@ -547,8 +547,8 @@ class ClusterTarget:
     def _offsets(
         self, group: CopiedGroup, positions: Mapping[SourcePartition, CopyPosition]
     ) -> Offsets:
-        """Return a group's offsets for the target, each limited to the end of the copied
-        records."""
+        """Return the offsets to commit for `group` in the target cluster. Each is capped at the end
+        of the records that were copied of its partition."""
         found = {}
         for each in group.offsets:
             partition = SourcePartition(each.topic_id, each.partition)

@@ -50,8 +50,8 @@ from partitions.copy.model import (
 from partitions.internal_topics import INTERNAL_TOPICS
 
 STALE_MS: Final = 5000
-"""If a cycle takes longer than this, it rereads the source's ACLs and users before it writes them,
-so that a revoked one does not come back."""
+"""If a round of mirroring takes longer than this, it rereads the source's ACLs and users before it
+writes them, so that a revoked one does not come back."""
 
 
 class NothingToMirror(Exists):
@@ -76,8 +76,9 @@ class MirrorTarget(ClusterTarget):
         acting: Collection[str],
         wanted: Callable[[str], bool],
     ) -> None:
-        """Mirror the topics that `wanted` accepts. If that is a TopicSelection, its patterns are
-        recorded in the journal for `status`."""
+        """Prepare to mirror the topics that `wanted` accepts into the cluster of `client`. If
+        `wanted` holds `--topic` and `--exclude` patterns, they are stored in that cluster, so that
+        a status report knows which topics are meant to be mirrored."""
         self.journal = MirrorJournal(client)
         super().__init__(
             client,
@@ -94,8 +95,9 @@ class MirrorTarget(ClusterTarget):
         self._source = source
         self._held: set[str] = set()
         self._is_copy: dict[tuple[str, bytes], bool] = {}
-        """Caches whether an open topic is a promoted copy, keyed by its ids in the source and in
-        the target."""
+        """Caches whether a topic that is open to producers in the target cluster was formerly
+        mirrored from a source topic. The key has the ids of the source topic and the target
+        topic."""
 
     def obstacle(
         self, source: ClusterDescription, topic: SourceTopic, entries: describing.Entries
@@ -299,8 +301,9 @@ class MirrorTarget(ClusterTarget):
     async def compare_keys(
         self, positions: Mapping[SourcePartition, CopyPosition], skipped: Collection[str]
     ) -> list[tuple[SourceTopic, int, CopyFaultCause]]:
-        """Compare the keys of fully copied partitions that may have missed tombstones, and return
-        the faults. Topics in `skipped` are left out."""
+        """Look for record keys that the source has deleted but the mirror still has, in each
+        compacted partition that may have missed tombstones and has caught up. Return the faults
+        found. Topics in `skipped` are left out."""
         found = []
         for topic in [each for each in self._topics.values() if each.name not in skipped]:
             for topic_partition, span in topic.spans():
@@ -316,8 +319,8 @@ class MirrorTarget(ClusterTarget):
         return found
 
     def doubts(self) -> list[str]:
-        """Return a warning for each partition that may have missed tombstones, and whose keys are
-        not compared yet."""
+        """Return a warning for each mirrored partition that may have missed tombstones, and has not
+        been checked yet for record keys that the source has deleted."""
         return [
             text
             for id, topic in self._topics.items()

@@ -1,9 +1,10 @@
-"""Makes the group offsets in a mirror's target follow those of the source.
+"""Makes the group offsets in a mirror's target cluster follow those of the source.
 
-The journal has a list for each group and partition: the last offset that the group committed in the
-target itself (or -1), and then the offsets that a mirror may have written. For example, moving a
-group from 10 to 20 records [-1, 10, 20], commits 20, and records [-1, 20]. Any other offset found
-in the target is the group's own commit, and the mirror never goes below it.
+The mirror's journal, a topic in the target, has a list for each group and partition: the last
+offset that the group committed in the target itself (or -1), and then the offsets that a mirror may
+have written. For example, moving a group from 10 to 20 records [-1, 10, 20], commits 20, and
+records [-1, 20]. Any other offset found in the target is the group's own commit, and the mirror
+never goes below it.
 """
 
 from __future__ import annotations
@@ -51,8 +52,8 @@ def _own_offset(recorded: Sequence[str], present: GroupPosition | None, wanted: 
 
 
 class GroupFollower(GroupWriter):
-    """Moves the target's groups along with the source's. It also follows offset resets and
-    deletions, but never undoes a commit made in the target."""
+    """Keeps the group offsets in a mirror's target cluster equal to the source's. It also follows
+    offset resets and deletions, but never undoes a commit that consumers made in the target."""
 
     def __init__(
         self, client: Client, state: StateWriter, source: Client, journal: MirrorJournal

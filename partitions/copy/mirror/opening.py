@@ -18,7 +18,8 @@ from partitions.copy.model import JOURNAL, ClusterDescription, CopyError
 
 
 async def _delay_topic_targets(target: Client) -> dict[str, str]:
-    """Return the target of each delay topic that is being filled, by name."""
+    """Map the name of each delay topic that is being mirrored or restored into the cluster `target`
+    to the topic that is to receive its due records."""
     present = await ClusterTarget(target).existing()
     found = {
         n: describing.delay_target(own)
@@ -78,7 +79,8 @@ class Opening:
         self, target: Client, partitions: list[MirroredPartition], source: ClusterDescription | None
     ) -> None:
         self.differences: list[str] = []
-        """A message for each thing that will not continue exactly as in the source."""
+        """A warning for each thing, such as the delivery of delayed records, that will not continue
+        exactly as in the source cluster once the mirrored topics are open to producers."""
         self._target = target
         self._unbound = {t.name for t in source.topics if not t.is_bound} if source else set()
         self._exported = {t.name for t in source.topics if t.delay_states} if source else set()

@@ -1,4 +1,5 @@
-"""Finds the promoted topics of a mirror's target."""
+"""Finds the promoted topics in a mirror's target cluster: those that were mirrored once, and are
+now open to producers."""
 
 from __future__ import annotations
 
@@ -20,8 +21,9 @@ class OpenTopics(NamedTuple):
     promoted: dict[str, str]
     """Maps the id of each promoted topic in the target to its name."""
     has_any: bool
-    """Whether the target has any open topic, promoted or not. The schema registry's topic does not
-    count, because default settings do not affect it."""
+    """Whether a mirror's target cluster has any topic that is open to producers, whether or not it
+    was once mirrored. The schema registry's topic does not count, because default settings do not
+    affect it."""
 
 
 async def open_topics(

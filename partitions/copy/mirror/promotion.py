@@ -34,13 +34,15 @@ from partitions.copy.model import (
 )
 
 QUIET_S: Final = 2.0
-"""The source counts as stopped once none of its end offsets has moved for this many seconds."""
+"""Producers count as having stopped writing to the source cluster once none of its end offsets has
+moved for this many seconds."""
 _WITHOUT_MEMBERS: Final = ("empty", "dead")
 _AT_ONCE: Final = 20
 
 
 class PromotionOutcome(NamedTuple):
-    """The result of a promotion: whether the topics were opened, and what stood in the way."""
+    """The result of an attempt to promote mirrored topics: whether they were opened to producers,
+    and what stood in the way."""
 
     partitions: list[MirroredPartition]
     obstacles: list[str]
@@ -49,8 +51,8 @@ class PromotionOutcome(NamedTuple):
     notices: tuple[str, ...] = ()
     """Messages about harmless differences from the source, such as settings that were left out."""
     compared: Mapping[str, Mapping[str, int]] | None = None
-    """The number of findings by subject and verdict, or None if the source could not be
-    compared."""
+    """The result of comparing both clusters, as counts by kind of item (such as topic or ACL) and
+    by outcome (such as equal or different). It is None if the source could not be compared."""
     is_split: bool = False
     """A delay topic was selected without its target topic, or the reverse. Waiting does not cure
     that."""
@@ -62,8 +64,8 @@ class PromotionOutcome(NamedTuple):
 
 
 class Promotion:
-    """Promotes the mirrored topics that `wanted` selects. It is safe while a mirror is still
-    running."""
+    """Ends the mirroring of the topics that `wanted` selects, and opens them to producers. That is
+    safe while a mirror process is still running."""
 
     def __init__(
         self,
@@ -73,8 +75,9 @@ class Promotion:
         *,
         redelivers: bool = False,
     ) -> None:
-        """Prepare a promotion. `source` is None if its address is unknown. With `redelivers`, a
-        delay topic whose state could not be copied delivers all its records."""
+        """Prepare to end the mirroring of the `wanted` topics, and to open them to producers.
+        `source` is None if its address is unknown. With `redelivers`, a delay topic delivers all
+        its records if the mirror could not copy which of them were already delivered."""
         self._redelivers = redelivers
         self._description: ClusterDescription | None = None
         self._source = source
@@ -212,8 +215,8 @@ class Promotion:
         return list(dict.fromkeys(found))
 
     async def _of_groups(self, source: Client, there: ClusterDescription) -> list[str]:
-        """Return an obstacle for each group that still has members in the source, because they may
-        have read more than they committed."""
+        """Return a reason to postpone the promotion for each consumer or share group that still has
+        members in the source cluster, because they may have read more than they committed."""
         listed, failures = await descriptions.list_groups(source)
         if failures:
             raise next(iter(failures.values()))
@@ -295,8 +298,9 @@ def _of_dead_letters(
 
 
 def _unfinished(partition: MirroredPartition, earlier_end: int | None) -> str | None:
-    """Return why a partition is not ready for promotion, or None. `earlier_end` is the source's end
-    offset at the previous check."""
+    """Return why a mirrored partition cannot be opened to producers yet, or None. `earlier_end`
+    is the source's end offset at the previous poll, which shows whether producers still write
+    there."""
     if partition.state is MirrorState.STOPPED:
         return None
     if partition.state is MirrorState.UNKNOWN:

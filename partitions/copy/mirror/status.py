@@ -71,8 +71,8 @@ class MirrorStatus(NamedTuple):
 
     partitions: list[MirroredPartition]
     description: ClusterDescription | None
-    """The source's description, limited to the topics that are not promoted yet. It is None if the
-    source was not queried."""
+    """The source cluster's topics, groups and settings, without the topics that are already
+    promoted (opened to producers in the target). It is None if the source was not queried."""
     comparison: CopyComparison
     """The verdict on every topic, group, setting, ACL, quota and user of the source."""
 
@@ -148,8 +148,9 @@ class _Audit:
         self._promoted = promoted.PromotedTopics(source, target, self._journal)
 
     async def run(self) -> tuple[ClusterDescription, list[ComparisonFinding]]:
-        """Return the source's description, limited to the topics that are not promoted yet, and all
-        findings."""
+        """Compare a mirror's source and target clusters. Return a description of the source,
+        without the topics that are already promoted (opened to producers), and the result for each
+        compared item."""
         here = await describe_cluster(self._target, TopicSelection(), with_users=True)
         there = await describe_cluster(self._source, self._wanted, with_users=True)
         await self._journal.load(there.cluster_id)
@@ -301,8 +302,9 @@ def _with_topics(source: ClusterDescription, topics: list[SourceTopic]) -> Clust
 
 
 def _of_promoted_and_made_anew(topic: SourceTopic) -> ComparisonFinding:
-    """Return the finding for a promoted topic that was recreated in the source, for example by a
-    client that was not moved."""
+    """Return the status message for a topic that is already promoted (open to producers in the
+    target), but was then recreated in the source, for example by a client that still uses the
+    source."""
     text = f"{topic.name} is promoted, and the source has made a new topic of this name"
     if any(span and span.start < span.end for span in topic.partitions):
         text += ", whose records are not copied; save them, and delete it there or --exclude it"

@@ -1,8 +1,9 @@
-"""Distinguishes the topic settings that a mirror has given a copy from those that an operator has
-changed in the target.
+"""Distinguishes the topic settings that a mirror has written in its target cluster from those that
+an operator has changed there.
 
-The journal has the settings as the mirror left them. During a change, it has both the old and the
-new ones. Any other value of a setting is the operator's, and so is its removal.
+The mirror records the settings that it has written in its journal, a topic in the target. During a
+change, that has both the old and the new ones. Any other value of a setting is the operator's, and
+so is its removal.
 """
 
 from __future__ import annotations

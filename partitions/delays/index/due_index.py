@@ -35,14 +35,15 @@ T = TypeVar("T")
 
 
 class WaitingRecord(NamedTuple):
-    """Holds a delayed record that delivery has not gone past yet."""
+    """Holds a record of a delay topic that is still to be delivered, with its due time."""
 
     due_ms: int
     offset: int
     body: bytes
     """This is the record's key, value and headers, encoded as in a Kafka record batch."""
     origin: bytes
-    """This identifies the producer's batch, so it is equal for records that arrived together."""
+    """This identifies the batch in which the delayed record was produced, so it is equal for
+    records that arrived together."""
 
     @property
     def codec(self) -> Codec:
@@ -61,7 +62,8 @@ class Due(NamedTuple):
     before: DeliveryProgress
     horizon: int
     has_more: bool
-    """If this is set, the read stopped early, and further records may be due."""
+    """If this is set, the search for due records stopped early, for example at a size limit, and
+    further records may be due."""
 
     def progress(self, count: int | None = None) -> DeliveryProgress:
         """Return what the partition's delivery progress will be once the first `count` of these due
@@ -92,9 +94,11 @@ class Indexes:
         limits: IndexLimits | None = None,
         reserve_bytes: Callable[[], int] = lambda: 0,
     ) -> None:
-        """`files` is the file cache of the partition logs, and must have a remover.
+        """Set up the resources that all due-time indexes of a broker share.
 
-        `reserve_bytes` returns how much of the disk producers have to leave free.
+        `files` is the cache of open files that the partition logs use, and must be able to delete
+        files in the background. `reserve_bytes` returns how much of the disk producers have to
+        leave free.
         """
         self._shared = IndexResources(files, reactor, limits or IndexLimits(), reserve_bytes)
 
@@ -135,8 +139,8 @@ class DueIndex:
         self, *, upkeep: Upkeep, log: PartitionLog, stable_offset: Callable[[], int]
     ) -> None:
         self.progress = NO_PROGRESS
-        """This describes the records that delivery is done with, according to all calls of
-        `advance` so far."""
+        """This describes the delayed records that are already delivered or skipped, according to
+        all calls of `advance` so far."""
         self._upkeep = upkeep
         self._log = log
         self._stable_offset = stable_offset
@@ -145,10 +149,11 @@ class DueIndex:
         the index lagged behind the log. Once the index has read up to that offset, records due by
         that time can be delivered in order."""
         self._known_ms = -1
-        """The index has read all records that were stable at this wall-clock time. -1 means
-        unknown."""
+        """The index has read all records that were below the last stable offset at this wall-clock
+        time. -1 means unknown."""
         self._covering: tuple[DeliveryProgress, list[WaitingRecord]] | None = None
-        """While `covered` waits for the disk, this keeps its argument and the records found so
+        """This saves a partial result while the method `covered`, which collects the records of an
+        unfinished delivery, waits for the disk: that delivery's progress, and the records found so
         far."""
 
     @property
@@ -166,8 +171,8 @@ class DueIndex:
         self._upkeep.wake()
 
     def advance(self, progress: DeliveryProgress) -> None:
-        """Mark the records that `progress` covers as done for good. The index drops them, also on
-        disk."""
+        """Permanently mark the records that `progress` covers as delivered or skipped. The index
+        drops them, also on disk."""
         self.progress = self.progress.union(progress)
         self._upkeep.advance(progress)
 
@@ -180,10 +185,11 @@ class DueIndex:
         return self._read(self._next_due_ms)
 
     def due(self, now_ms: int, max_records: int, max_bytes: int) -> Due | None:
-        """Return the first records that are due. The first one may exceed `max_bytes`.
+        """Return the first delayed records that are due at `now_ms`. The first one may exceed
+        `max_bytes`.
 
-        Call `advance` to get past them. None means that the index has to read the log first: try
-        again after `on_change`.
+        They are returned again until `advance` marks them as delivered. None means that the index
+        has to read the log first: try again after its `on_change` callback.
         """
         return self._read(lambda end: self._due(end, now_ms, max_records, max_bytes))
 
@@ -199,9 +205,9 @@ class DueIndex:
     def listed(
         self, after: Key | None, max_records: int, max_bytes: int, cancelled: Collection[int] = ()
     ) -> list[WaitingRecord] | None:
-        """Return the next waiting records after the key `after`, in order of due time and offset.
+        """Return the next undelivered records after the (due time, offset) `after`, in that order.
 
-        The list may be shorter than the limits allow, but is empty only at the end.
+        The list may be shorter than the limits allow, but is only empty if no record follows.
         """
         start = after or FIRST_KEY
         return self._read(
@@ -215,7 +221,8 @@ class DueIndex:
         return self._read(lambda end: self._counts(end, now_ms))
 
     def first_waiting_offset(self, cancelled: Collection[int] = ()) -> int | None:
-        """Return the offset below which all records are done or cancelled."""
+        """Return the offset below which no record of the delay topic waits for delivery. The
+        offsets in `cancelled` do not count as waiting."""
         return self._read(lambda end: self._first_waiting_offset(end, cancelled))
 
     def stored_at(self, offset: int) -> WaitingRecord | None:
@@ -257,8 +264,8 @@ class DueIndex:
 
     def _horizon(self, end: int) -> tuple[DeliveryProgress, int]:
         """Return the delivery progress from which the next delivery continues, and the offset below
-        which it may take records. That offset is `end`, unless newer records must wait so that the
-        progress stays small."""
+        which it may take records. That is normally `end`. It is lower if the progress, which grows
+        when records arrive out of due order, has reached its maximum size."""
         progress = self.progress
         # The progress must stay small. At STEPS_MAX, join the steps that no waiting record
         # separates. If none can be joined, hold the horizon until delivery has passed a cursor.

@@ -34,14 +34,16 @@ class IndexLimits:
     size, and is read one chunk at a time. Their due times and offsets are read in pages of
     `page_records`."""
     merged_runs: int = field(default_factory=lambda: MERGED_RUNS)
-    """This many adjacent index files (runs) of one level are merged into one of the next level."""
+    """When this many adjacent index files have been through the same number of merges, they are
+    merged into one."""
     write_bytes: int = field(default_factory=lambda: WRITE_BYTES)
-    """A merge writes its file in pieces of this size."""
+    """A merge of index files writes its output to disk in pieces of this size."""
     turn_records: int = field(default_factory=lambda: TURN_RECORDS)
     turn_bytes: int = field(default_factory=lambda: TURN_BYTES)
     """The index reads or merges about this much before it yields to the event loop."""
     recent_bytes: int = field(default_factory=lambda: RECENT_BYTES)
-    """This limits the memory for the newest records, across all indexes of a broker."""
+    """This limits the memory for newly indexed records that are not in an index file yet, across
+    all delay topics of a broker."""
     held_bytes: int = field(default_factory=lambda: HELD_BYTES)
     """This limits the memory for batches being read and for index files not yet written. Beyond it,
     no index of the broker reads another batch."""

@@ -1,4 +1,5 @@
-"""Merges adjacent index files (runs) into one, a little at a time, and drops the done records."""
+"""Merges adjacent files of a delay topic's index into one, a little at a time, and drops the
+records that no longer wait for delivery."""
 
 from __future__ import annotations
 
@@ -87,7 +88,8 @@ class Merge:
                 self._sources.remove(self._low.pop())
 
     def _write_first(self) -> None:
-        """Write the buffered entries that no unread entry of any input run can precede."""
+        """Move buffered records from the merge's input files to its output, as far as no unread
+        record of any input can sort before them."""
         last = min([source.entries[-1] for source in self._sources])
         merged: list[Entry] = []
         for source in self._sources:

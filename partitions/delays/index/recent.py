@@ -27,11 +27,12 @@ class Recent:
         self.entries: list[Entry] = []
         self.memory_bytes = 0
         self.added_bytes = 0
-        """This is the total size of all bodies ever added, including those of records that are
-        done."""
+        """This is the total size of all records ever added to this in-memory part of the index,
+        including those that are delivered by now."""
 
     def add(self, entries: list[Entry], progress: DeliveryProgress) -> None:
-        """Add the next records of the log, except those that `progress` marks as done."""
+        """Add the next records of the delay topic's log to the in-memory part of its index, except
+        those that `progress` shows as delivered or skipped."""
         self.added_bytes += bodies_bytes(entries)
         if entries and entries[0][1] < progress.horizon:
             entries = _waiting(entries, progress)
@@ -56,8 +57,8 @@ class Recent:
         return bisect_left(self.entries, (key[0], key[1] + 1, b""))
 
     def waiting(self, after: Key, below: int, cancelled: Container[int] = ()) -> Iterator[Found]:
-        """Yield the uncancelled records with keys after `after` and offsets below `below`, in
-        order."""
+        """Yield the uncancelled records in memory whose (due time, offset) is above `after`, and
+        whose offset is below `below`, in order of delivery."""
         entries, body = self.entries, self._body
         for number in range(self.count_to(after), len(entries)):
             due, offset, _ = entries[number]

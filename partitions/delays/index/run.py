@@ -35,8 +35,8 @@ Found = tuple[int, int, int, Callable[[int], bytes]]
 (counted in records), and a function that loads the record's bytes given that position."""
 
 _SEARCHED_PER_TURN = threshold(4, tiny=(2,))
-"""A search that skips cancelled records reads this many pages before it yields to the event loop.
-When it resumes, it may read the first page again."""
+"""A search that skips cancelled records reads this many pages (blocks of records) of an index file
+before it yields to the event loop. When it resumes, it may read the first of them again."""
 _TALLIES_PER_TURN = threshold(32, tiny=(1,))
 _stop_of = attrgetter("stop")
 _last_of = attrgetter("last")
@@ -73,17 +73,19 @@ class IndexRun:
         later ones."""
         self._greatest = max([page.greatest for page in pages], default=0)
         self._passed = 0
-        """Delivery has gone past this many records at the start of the index file, so searches skip
-        them."""
+        """This many records at the start of the index file are known to be delivered or skipped, so
+        searches begin after them."""
         self._head: Key | None = None
         """This caches the (due time, offset) of the file's first undelivered record, which is at
         position `_passed`."""
         self._tallies: dict[int, tuple[int, int, int]] = {}
-        """This caches results for the pages in which only the records below some offset are
-        delivered: that offset, the number of undelivered records, and their lowest offset."""
+        """This caches counts for the pages (blocks of records) of the index file in which only the
+        records below some offset are delivered: that offset, the number of undelivered records, and
+        their lowest offset."""
         self._firsts: dict[int, Key | None] = {}
-        """This caches, by page, the key of the waiting record with the lowest offset. It is None
-        for pages whose records are all done or cancelled."""
+        """For each page (block of records) of the index file, this caches the (due time, offset)
+        of its undelivered record with the lowest offset. It is None if all are delivered or
+        cancelled."""
 
     @classmethod
     def load(cls, files: FileCache, path: str) -> IndexRun:
@@ -199,7 +201,7 @@ class IndexRun:
     def tally(self, progress: DeliveryProgress) -> tuple[int, int]:
         """Return the number of undelivered records in this index file, and their lowest offset.
 
-        Only pages that are partly delivered are read, which is usually one.
+        Only the blocks of the file that are partly delivered are read, which is usually one.
         """
         count, least, known = 0, UNBOUNDED, len(self._tallies)
         for number in range(self._page_of(self._passed), len(self._pages)):
@@ -281,7 +283,8 @@ class IndexRun:
 
 
 def _count_to(keys: PageKeys, key: Key) -> int:
-    """Count the page's records up to and including the (due time, offset) `key`."""
+    """Count the records in one page (block) of an index file whose (due time, offset) is at most
+    `key`."""
     low = bisect_left(keys.dues, key[0])
     return bisect_right(keys.offsets, key[1], low, bisect_right(keys.dues, key[0], low))
 

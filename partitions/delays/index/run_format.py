@@ -93,13 +93,15 @@ class PageKeys:
         self.memory_bytes = len(data) + 600
 
     def chunk(self, at: int) -> tuple[int, FileRange]:
-        """Return the decompressed size and the file range of the page's chunk number `at`."""
+        """Return the decompressed size of a chunk (a compressed block of records), and its location
+        in the index file. `at` is the chunk's number within this page of the file."""
         _, size, position, length, crc = self._chunks[at * _CHUNK_FIELDS : (at + 1) * _CHUNK_FIELDS]
         return size, FileRange(position, length, crc)
 
 
 class RunChunk:
-    """Holds the decompressed bodies of an index file's records number `start` to `stop` - 1."""
+    """Holds one decompressed block of an index file, with the contents of the records at positions
+    `start` to `stop` - 1 in that file."""
 
     def __init__(self, start: int, stop: int, size: int, data: bytes) -> None:
         self.start = start
@@ -161,7 +163,8 @@ class RunWriter:
         self._limits = limits
         self._output: list[bytes] = []
         self._count = 0
-        """This counts the records in the finished pages."""
+        """This counts the records in the pages (blocks) of the index file that are already
+        completely encoded."""
         self._dues: list[int] = []
         self._offsets: list[int] = []
         self._chunks: list[int] = []
@@ -170,7 +173,8 @@ class RunWriter:
         compressed into a chunk yet."""
 
     def add(self, entries: Sequence[Entry]) -> None:
-        """Append entries, which must sort after all earlier ones."""
+        """Add records, given as (due time, offset, bytes), to the index file. They must sort after
+        all earlier ones."""
         at, page_records = 0, self._limits.page_records
         while at < len(entries):
             some = entries[at : at + page_records - len(self._dues)]
@@ -183,8 +187,8 @@ class RunWriter:
                 self._end_page()
 
     def finish(self, extent: Extent) -> bytes:
-        """Encode the last page and the directory, and return the header, which belongs at position
-        0."""
+        """Encode the end of the index file: its last page (block of records) and the table of all
+        pages. Return the file's header, which the caller must write at position 0."""
         if self._dues:
             self._end_page()
         rows = [

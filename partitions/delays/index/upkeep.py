@@ -98,7 +98,8 @@ def _wake_all(waiting: dict[Upkeep, None]) -> None:
 
 
 class Upkeep:
-    """Maintains the index of one log: its files (runs), and its newest records in memory."""
+    """Maintains the due-time index of one replica of a delay topic: its files on disk, and its
+    newest records in memory."""
 
     def __init__(
         self,
@@ -211,7 +212,8 @@ class Upkeep:
             await resumption
 
     def _step(self) -> Call[None]:
-        """Do a bounded amount of work, and return what the next step has to wait for."""
+        """Do a bounded amount of loading, indexing and merging for a delay topic's index. Return
+        what to await before calling this again, such as a disk read."""
         files = self._shared.files
         try:
             with files.nowait():
@@ -230,8 +232,8 @@ class Upkeep:
         return self._step_wanted.wait()
 
     def _work(self) -> bool:
-        """Do one round of loading, reading and merging, and return whether more is ready to be
-        done."""
+        """Do a bounded amount of work on a delay topic's index: open its files, index new records
+        of the log, and merge files. Return whether more work is ready."""
         if self._phase is _Phase.LOADING:
             self._load()
         self.follow_start()
@@ -445,7 +447,8 @@ class Upkeep:
         return True
 
     def _has_piece(self, merge: Merge) -> bool:
-        """Return whether the merge has output that must be written before it can continue."""
+        """Return whether a merge of index files has output that must be written to disk now,
+        because its buffer is full or the merge is complete."""
         writer = merge.writer
         return merge.is_complete or writer.size - writer.taken >= self._limits.write_bytes
 
