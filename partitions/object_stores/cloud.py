@@ -219,10 +219,11 @@ class Cloud:
             self._await_copy(source, key)
 
     def _await_copy(self, source: str, key: str) -> None:
-        """Poll until a copy in Azure has the size of its source.
+        """Poll until the object `key`, which Azure is copying from `source`, has the same size as
+        `source`.
 
-        Azure may respond while the copy is pending, and the library does not report that. The new
-        object is empty until the copy has finished, and stays empty if it fails.
+        Azure may respond while the copy is pending, and the client library obstore does not report
+        that. The new object is empty until the copy has finished, and stays empty if it fails.
         """
         give_up_s = time.monotonic() + COPY_TIMEOUT.total_seconds()
         backoff = Backoff(*COPY_PAUSES_S)
@@ -239,8 +240,8 @@ class Cloud:
             time.sleep(backoff.next())
 
     def list(self, folder: str, after: str) -> ObjectListing:
-        """Return one page of the objects below `folder` after the key `after`. The store's own
-        pages, which may be short or empty, are joined until it is full."""
+        """Return one page of the objects below `folder` after the key `after`. The server's
+        responses may have few objects or none, so several are requested until the page is full."""
         offset = self._start + after if after else None
         found: list[ObjectInfo] = []
         with self._errors():
@@ -272,8 +273,8 @@ class Cloud:
     def delete(self, keys: Sequence[str]) -> None:
         """Delete objects in one request if possible.
 
-        With GCS and Azure, the library stops at an object that is missing or retained, so then each
-        key is deleted singly. S3 continues by itself.
+        With GCS and Azure, the client library obstore stops at an object that is missing or under
+        retention, so then each key is deleted singly. S3 continues by itself.
         """
         if not keys:
             return
@@ -327,8 +328,8 @@ class Cloud:
 
 
 def _variable(name: str) -> str:
-    """Return an environment variable without surrounding whitespace. The library would send a
-    trailing newline from a file, or panic at it."""
+    """Return an environment variable without surrounding whitespace. The client library obstore
+    would send a trailing newline to the server, or panic at it."""
     value = os.environ.get(name, "").strip()
     if not value.isprintable():
         raise ObjectStoreDenied(
@@ -350,7 +351,8 @@ def _endpoint_of_environment(scheme: str) -> str:
 
 
 def _ports_of(endpoint: str) -> set[int]:
-    """Return the ports to which the library may connect: those of the store and of proxies."""
+    """Return the TCP ports to which the object store's client may connect: those of the store and
+    of proxies."""
     proxies = [v for k, v in os.environ.items() if k.lower().endswith(("_proxy", "_proxy_url"))]
     ports = {80, 443}
     for address in (endpoint, *proxies):
@@ -454,10 +456,10 @@ def _s3(given: Mapping[str, str], endpoint: str) -> S3Config:
 
 
 def _s3_credentials(given: Mapping[str, str]) -> Callable[[], S3Credential] | None:
-    """Return a provider of the S3 keys in the settings, or None if there are none.
+    """Return a provider of the S3 access keys in the settings `given`, or None if there are none.
 
-    If the keys were passed as plain options, the library would combine them with a session token
-    from the environment.
+    If the keys were passed as plain options, the client library obstore would combine them with a
+    session token from the environment.
     """
     key, secret = given["access.key"], given["secret.key"]
     if bool(key) != bool(secret):

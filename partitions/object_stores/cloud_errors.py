@@ -30,8 +30,8 @@ _OF_CREDENTIALS = re.compile(
 _EMPTY_RANGE = re.compile(r'StartTooLarge|"bytes 0--1/0"')
 _OF_CHECKSUMS = re.compile(r"content-?md5|x-amz-checksum|object lock", re.IGNORECASE)
 _NO_OBJECT = re.compile(r"NoSuchKey|BlobNotFound|specified blob does not exist|\(code: 404\)")
-"""Matches the errors for a missing object. The last alternative is Azure's response for one key of
-a batch."""
+"""This matches the error texts that mean a missing object. The last alternative is what Azure
+returns for one missing key in a request that deletes many."""
 _RETAINED = re.compile(r"BlobImmutableDue|blob is immutable|RetentionPolicyNotMet|WORM protected")
 _NO_BUCKET = ("NoSuchBucket", "ContainerNotFound")
 _REGION = "the bucket is in another region: set {names.region}"
@@ -97,9 +97,10 @@ def _status_of(error: Exception) -> int:
 
 
 def is_past_the_end(error: Exception) -> bool:
-    """Return whether a read failed because its range begins at or after the object's end.
+    """Return whether a read failed because its byte range begins at or after the object's end.
 
-    For a range exactly at the end, Azurite sends an empty range, which the library rejects.
+    For a range exactly at the end, Azurite (Azure's emulator) sends an empty range, which the
+    client library obstore rejects.
     """
     is_refused = _status_of(error) == HTTPStatus.REQUESTED_RANGE_NOT_SATISFIABLE
     return is_refused or _EMPTY_RANGE.search(str(error)) is not None

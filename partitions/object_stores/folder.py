@@ -172,8 +172,8 @@ class Folder:
             return tuple(sorted([name[:-1] for name in self._scan(folder) if name.endswith("/")]))
 
     def _names(self, folder: str) -> Sequence[str]:
-        """Return a directory's sorted names, from the cache if it is unchanged since the previous
-        page."""
+        """Return a directory's sorted names. They come from a cache if the directory is unchanged
+        since the previous page of a paginated listing."""
         try:
             descriptor = os.open(self._root / folder, os.O_RDONLY)  # NFS then asks its server.
         except FileNotFoundError:

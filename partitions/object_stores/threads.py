@@ -185,7 +185,8 @@ class ObjectStoreThreads:
     demand."""
 
     def __init__(self, *, sync: bool = True) -> None:
-        """Create the pools. If `sync` is False, `file://` stores do not sync their files."""
+        """Create the thread pools for requests to object stores. If `sync` is False, `file://`
+        stores do not sync their files."""
         self.readers = _Pool("objects-read", READS_MAX)
         self.writers = _Pool("objects-write", WRITERS)
         self.small_writers = _Pool("objects-put", WRITERS)

@@ -19,8 +19,8 @@ from raftlog.system.tcp_counts import TcpCounts, has_tcp_counts, tcp_counts
 LOOKS: Final = 5
 """An upload counts as stalled after this many consecutive checks without progress."""
 BLIND_BYTES_PER_SECOND: Final = 8 * 1024
-"""Where the kernel has no TCP counters, an upload is given the time that it would need at this
-rate."""
+"""An upload's progress is normally observed in the kernel's TCP counters. Where there are none, the
+upload is given the time that it would need at this rate before it counts as stalled."""
 
 Send = Callable[[AsyncIterator[bytes]], Awaitable[object]]
 

@@ -1,5 +1,5 @@
-"""Defines the header names and texts that the writer of dead-letter records and their replay share,
-in addition to Kafka's."""
+"""Defines the header names and texts of dead-letter records that go beyond Kafka's. They are shared
+by the code that writes dead letters and the code that replays them."""
 
 from __future__ import annotations
 
@@ -9,8 +9,8 @@ ADDED_KEY: Final = "__dlq.errors.key.added"
 """A dead-letter record has this header if it was given a key that the original record did not
 have."""
 RENAMED: Final = "__dlq.errors.header."
-"""This prefix is added to the name of an original header that the dead-letter topic would
-refuse."""
+"""If a record has a header whose name the dead-letter topic would refuse, its dead-letter copy has
+that header under this prefix plus the name."""
 REJECTED: Final = "Offset rejected by client"
 EXHAUSTED: Final = "Offset delivery count exceeded the threshold"
 NOT_COPIED: Final = "The record is not copied"

@@ -40,11 +40,12 @@ OFFSET_MAX: Final = 2**44
 batches, which takes one segment file for every 2**31 offsets, until the log start offset moves past
 it."""
 BATCHES_MAX: Final = 1024
-"""One call of `continuation` processes at most this many of the given batches."""
+"""A restore or a mirror imports at most this many batches in one call (of `continuation`), which
+bounds the work of that call."""
 FULL_SPANS_MAX: Final = 64
-"""One call of `continuation` writes at most this many empty batches of the maximum span (SPAN_MAX
-offsets) to fill a gap in imported offsets. The limit bounds the work, because every fourth such
-batch begins a new segment file."""
+"""A restore or a mirror fills gaps in the imported offsets with empty batches. One call (of
+`continuation`) writes at most this many of the largest kind, which span SPAN_MAX offsets. The limit
+bounds the work, because every fourth such batch begins a new segment file."""
 BATCH_BYTES_MAX: Final = 64 * 1024 * 1024
 """An imported batch may be as large as the highest allowed `max.message.bytes`."""
 

@@ -32,7 +32,8 @@ _NULL = 1
 
 
 class Scanned(NamedTuple):
-    """The findings of `scan_records` about the records of one batch."""
+    """What `scan_records` has found while validating one batch's records: their timestamps, those
+    with null keys or wrong offset deltas, and optionally the first bytes of keys and values."""
 
     deltas: list[int]
     """The timestamp of each record, relative to the batch's base timestamp."""

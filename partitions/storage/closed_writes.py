@@ -59,9 +59,9 @@ class ClosedWrites:
         self._synced = _ChecksumPoint(max(0, size - recent_bytes), 0)
         self._written = _read(file, self._synced, size)
         self._ends = deque([self._written], ENDS_MAX)
-        """For each of the last written buffers, this has the position of its end and the running
-        checksum up to there. A truncation to one of those positions need not read the file to
-        recompute the checksum."""
+        """For each of the most recently written buffers, this has the file position of its end, and
+        the checksum of the unsynced bytes up to there. A truncation to one of those positions need
+        not read the file to recompute the checksum."""
 
     def pwrite(self, buffers: Sequence[Buffer], offset: int) -> None:
         if offset != self._written.position:  # the checksum is of one run of bytes

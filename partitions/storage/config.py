@@ -26,7 +26,7 @@ class LogConfig:
     retention_ms: int = 7 * 24 * 3600 * 1000
     retention_bytes: int = -1
     index_interval_bytes: int = 4096
-    """The sparse index gets a point after about this many bytes of batches."""
+    """The sparse index gets a new entry after about this many bytes of batches."""
     max_message_bytes: int = 1_048_588
     """Produce requests are checked against this limit; the log itself stores any entry."""
     producers_max: int = 10_000
@@ -35,8 +35,8 @@ class LogConfig:
     producer_expiration_ms: int = 24 * 3600 * 1000
     """A producer is forgotten after this time without a batch, by the leader's clock."""
     producers_save_bytes: int = 4 * 1024 * 1024
-    """A sync saves the table of producers in `log.producers` at most once in this many bytes of
-    batches."""
+    """A log saves the state of its idempotent producers in the file `log.producers` at most once
+    per this many bytes of appended batches."""
 
     def __post_init__(self) -> None:
         if not 1 <= self.segment_bytes <= SEGMENT_BYTES_MAX:

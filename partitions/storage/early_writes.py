@@ -15,8 +15,8 @@ from partitions.storage.file_system import PartitionFile
 from raftlog.seams import File, Reactor
 
 PIECE_BYTES: Final = 256 * 1024
-"""Write-back begins only for complete pieces of this size, so that no append waits for a page that
-is being written."""
+"""The kernel is asked to write a segment's dirty pages back only in complete pieces of this size,
+so that no append waits for a page that is being written."""
 INTERVAL_US = 20_000
 FILES_PER_JOB = 32
 
@@ -28,8 +28,9 @@ class EarlyWrites:
     def __init__(
         self, reactor: Reactor, pin: Callable[[str], File], release: Callable[[File], None]
     ) -> None:
-        """`pin(path)` must return the file and keep it open until `release(file)`, so that the
-        background thread can use it meanwhile."""
+        """Prepare to ask the kernel for early write-back of segment files. `pin(path)` must return
+        the file and keep it open until `release(file)`, so that the background thread can use it
+        meanwhile."""
         self._reactor = reactor
         self._pin = pin
         self._release = release
@@ -44,7 +45,8 @@ class EarlyWrites:
             self._wait()
 
     def cancel(self, path: str) -> None:
-        """Drop the pending hint for a file that is about to be synced or closed."""
+        """Drop the pending request that the kernel write a file's dirty pages back, because the
+        file is about to be synced or closed."""
         self._due.pop(path, None)
 
     def _wait(self) -> None:

@@ -25,7 +25,8 @@ from partitions.storage.tables.catalog import CatalogRow
 from raftlog.errors import CorruptLog
 
 Terms = dict[int, tuple[int, int]]
-"""This maps the index of each entry that may start a Raft term to its term and offset."""
+"""This maps the Raft index of each log entry that may be the first of its term to that entry's
+(term, offset)."""
 
 
 class Replayed(NamedTuple):

@@ -91,7 +91,7 @@ class PartitionFile:
 
     def queue(self, buffers: Sequence[Buffer], offset: int) -> WriteQueue | None:
         """Queue an append for the file's next sync, which writes it with direct I/O, and return the
-        queue.
+        file's queue of pending writes.
 
         If the file was read recently, or does not support direct I/O, write through the page cache
         instead, and return None.
@@ -192,15 +192,17 @@ class PartitionFileSystem:
         """This has the write queue of each active segment that has had direct writes, by path."""
 
     def finish_writes(self, path: str) -> None:
-        """Block until another descriptor would see all writes to a file; on any thread."""
+        """Block until the queued writes of the file at `path` are done, so that a read through
+        another descriptor sees them. Any thread may call this."""
         queue = self.queues.get(path)
         if queue is not None:
             queue.finish()
 
     @contextmanager
     def truncating_late(self) -> Iterator[None]:
-        """Postpone truncations until the end of this block; see `late_truncation`. Use it only
-        while the broker starts, before other threads use the files."""
+        """Return a context in which files only appear to be truncated, and are really truncated
+        when it exits; see `late_truncation`. Use it only while the broker starts, before other
+        threads use the files."""
         late = self._late = LateTruncations()
         try:
             yield

@@ -43,19 +43,20 @@ class FileLimits:
     idle: int = OPEN_FILES_MAX
     """This many unused files stay open for their next use."""
     pinned: int = sys.maxsize
-    """This many further files may stay open because they have unsynced writes."""
+    """Besides the idle files, this many may stay open because they have unsynced writes."""
     segment_bytes: int = sys.maxsize
     """A segment is rolled at this size, even if its topic allows more."""
     buffer_bytes: int = sys.maxsize
-    """The read buffer has at most this size, even if the settings allow more."""
+    """The buffer for data that threads have read from the disk has at most this size, even if the
+    broker's settings allow more."""
     chunk_bytes: int = ReadLimits().chunk_bytes
     unsynced_bytes: int = UNSYNCED_BYTES
-    """Producers wait for the disk when this many bytes are unsynced. It is read only at the
-    start."""
+    """Producers wait for the disk when this many bytes are unsynced. Changes of this limit after
+    the broker's start have no effect."""
 
     def bound(self, reads: ReadLimits) -> ReadLimits:
-        """Return the settings of the disk-reading threads with this object's chunk size, and with
-        their buffer capped at `buffer_bytes`."""
+        """Return `reads`, the settings of the disk-reading threads, adjusted to these limits: with
+        `self.chunk_bytes`, and a buffer of at most `self.buffer_bytes`."""
         most = min(reads.buffer_bytes, self.buffer_bytes)
         return reads._replace(buffer_bytes=most, chunk_bytes=self.chunk_bytes)
 
@@ -156,14 +157,17 @@ class FileCache:
         return self.remover
 
     def note_directory(self) -> int:
-        """Register a log's directory whose name may not be durable yet, and return its number for
-        `sync_parent`."""
+        """Register that a log's directory was created or opened, so that its name may not be
+        durable yet. Return a sequence number, by which `sync_parent` can tell whether a sync has
+        covered that name since."""
         self._directories += 1
         return self._directories
 
     def sync_parent(self, parent: str, number: int) -> None:
-        """Make the name of a log's directory durable; on any thread. One sync serves all logs that
-        were created or opened before it, which at a start are thousands."""
+        """Sync the directory `parent`, to make the name of a log's directory in it durable. Any
+        thread may call this. It does nothing if a sync has begun and finished since
+        `note_directory` returned `number`, so one sync serves thousands of logs at a broker's
+        start."""
         if number > self._durable_directories.get(parent, 0):
             noted = self._directories
             self.fs.sync_directory(parent)
@@ -299,8 +303,8 @@ class FileCache:
         self.close(path)
 
     def close(self, path: str) -> None:
-        """Close a file as soon as no sync uses it. Unlike after `forget`, pending syncs still
-        verify its writes, so it must stay on disk until they have ended."""
+        """Close a file as soon as no sync uses it. Pending syncs may still read it back to verify
+        its writes (which `forget` would cancel), so it must stay on disk until they have ended."""
         self.settle()
         if self.pool is not None:
             self.pool.drop(path)

@@ -1,9 +1,9 @@
-"""The histories of a partition, as its leader epochs tell them.
+"""Finds from a partition's leader epochs where its log was rewound.
 
 A forced recovery, a restore from volume snapshots and the recreation of a lost partition *rewind*
 the log: new records may get the offsets of lost ones. Each of them skips TERM_JUMP leader epochs or
-more, so a jump in the epochs is the start of a new history. An offset that is stored elsewhere is
-only meaningful together with an epoch of its history.
+more. The part of the log between two such jumps is called a *history*. An offset that is stored
+elsewhere is only meaningful together with a leader epoch, which identifies its history.
 """
 
 from __future__ import annotations

@@ -21,7 +21,8 @@ class LateTruncations:
 
     def __init__(self) -> None:
         self.ends: dict[str, tuple[int, int]] = {}
-        """This maps each path to the file's apparent size and its real size."""
+        """This maps the path of each file whose truncation is postponed to the size that it appears
+        to have, and its real size on disk."""
         self.is_over = False
 
     def forget(self, path: str) -> None:

@@ -1,8 +1,8 @@
-"""Finds the Raft term of an index and the leader epoch of an offset, in one list of runs.
+"""Finds the Raft term of an index and the leader epoch of an offset, in one list of the entries at
+which terms begin.
 
-A run starts at every entry whose term differs from the one before. Kafka's epoch cache (KIP-101)
-has one start offset per epoch; of epochs with the same start offset only the last is kept, because
-the earlier ones have no records.
+Kafka's epoch cache (KIP-101) has one start offset per epoch; of epochs with the same start offset
+only the last is kept, because the earlier ones have no records.
 """
 
 from __future__ import annotations

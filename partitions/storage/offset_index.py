@@ -38,7 +38,8 @@ class ReadableIndex(Protocol):
         base."""
 
     def block_of_time(self, timestamp_ms: int) -> IndexPoint:
-        """Return the point from which to search for the first batch at or after `timestamp_ms`."""
+        """Return the index entry from which to scan for the first batch with a timestamp at or
+        after `timestamp_ms`."""
 
 
 class SparseIndex:
@@ -57,14 +58,15 @@ class SparseIndex:
         return len(self._index)
 
     def add(self, index: int, offset: int, position: int, max_before: int) -> None:
-        """Append a point; all its values must be larger than the last one's."""
+        """Append an entry to the sparse index. All its values must be larger than the last
+        entry's."""
         self._index.append(index)
         self._offset.append(offset)
         self._position.append(position)
         self._max_before.append(max_before)
 
     def point(self, at: int) -> IndexPoint:
-        """Return point number `at`; -1 is the segment's start."""
+        """Return the sparse index's entry number `at`; -1 stands for the segment's start."""
         if at < 0:
             return START
         return IndexPoint(
@@ -72,8 +74,8 @@ class SparseIndex:
         )
 
     def floor(self, field: int, bound: int) -> IndexPoint:
-        """Return the last point whose value is at most `bound` in field number `field` of
-        IndexPoint."""
+        """Return the last entry of the sparse index whose value in one field is at most `bound`.
+        `field` is that field's position in the `IndexPoint` tuple."""
         column = (self._index, self._offset, self._position, self._max_before)[field]
         return self.point(bisect_right(column, bound) - 1)
 
@@ -83,20 +85,22 @@ class SparseIndex:
         return self.point(bisect_right(self._offset, offset) - 1)
 
     def number_at(self, position: int) -> int:
-        """Return the number of the last point at or before byte `position`; -1 is the file's
-        start."""
+        """Return the number of the last index entry at or before byte `position`; -1 stands for the
+        file's start."""
         return bisect_right(self._position, position) - 1
 
     def position_at_or_after_index(self, index: int) -> int | None:
-        """Return the byte position of the first point at or after a relative Raft index, or
-        None."""
+        """Return the byte position of the first indexed batch at or after the Raft index `index`,
+        which is relative to the segment's first; None if there is none."""
         at = bisect_left(self._index, index)
         return self._position[at] if at < len(self._index) else None
 
     def block_of_time(self, timestamp_ms: int) -> IndexPoint:
-        """Return the point from which to search for the first batch at or after `timestamp_ms`.
+        """Return the index entry from which to scan for the first batch with a timestamp at or
+        after `timestamp_ms`.
 
-        `max_before` never decreases, so that is the last point with only older batches before it.
+        Each entry has the largest timestamp before it, which never decreases. So the result is the
+        last entry with only older batches before it.
         """
         return self.point(bisect_left(self._max_before, timestamp_ms) - 1)
 
@@ -117,8 +121,8 @@ class SparseIndex:
         return column.tobytes()
 
     def replace_times(self, data: bytes) -> None:
-        """Overwrite the first points' timestamps with a result of `encode_times`. Raises ValueError
-        if there are more timestamps than points."""
+        """Overwrite the timestamps of the first index entries with those in `data`, which
+        `encode_times` has made. Raises ValueError if there are more timestamps than entries."""
         column = array("q", data)
         if len(column) > len(self):
             raise ValueError("the offset index was given more timestamps than it has entries")
@@ -127,12 +131,14 @@ class SparseIndex:
         self._max_before[: len(column)] = column
 
     def cut(self, index: int) -> None:
-        """Remove the points at or after relative raft index `index`."""
+        """Remove the index entries at or after the Raft index `index`, which is relative to the
+        segment's first."""
         at = bisect_left(self._index, index)
         del self._index[at:], self._offset[at:], self._position[at:], self._max_before[at:]
 
     def encode(self, low: int) -> bytes:
-        """Encode the points from number `low` on, as four little-endian columns."""
+        """Encode the index entries from number `low` on, as four little-endian arrays, one for each
+        field."""
         columns = (
             self._index[low:],
             self._offset[low:],

@@ -17,8 +17,8 @@ from raftlog.thresholds import threshold
 from raftlog.types import Buffer
 
 _SKIP_BYTES = 8192
-"""A read takes this many extra bytes, because the index only has a position near the first
-batch."""
+"""A consumer's read from a segment takes this many extra bytes, because the sparse index only gives
+a position shortly before the first wanted batch."""
 _EXACT_BYTES = threshold(512 * 1024, tiny=(500,))
 """A read of more than this many bytes is shortened, with the help of the index, to end soon after
 the last whole batch that fits. That avoids copying a partial batch, which the next read would copy
@@ -224,7 +224,8 @@ class TimeSearch:
         self.begin(-1, -1)
 
     def begin(self, low: int, high: int) -> None:
-        """Restart the search, for the largest timestamp at offsets `low` to `high` - 1."""
+        """Reset this object for a new search for the largest timestamp at offsets `low` to `high` -
+        1."""
         self.low, self.high = low, high
         self.scanned, self.latest = low, -1
         """In a search for the largest timestamp, the records below offset `scanned` have been

@@ -340,8 +340,8 @@ def _first_birth(files: FileCache, path: str, names: Collection[str]) -> tuple[i
 
 def _meta_of(starts: Sequence[Start], path: str) -> SnapshotMeta:
     """Return the position and Raft configuration at which a log without a `log.snapshot` was
-    created, from the START record of its first segment. Raises CorruptLog if that segment is
-    missing."""
+    created. They come from `starts`, the first records of its segments' `.raft` files. Raises
+    CorruptLog if the log's first segment is missing."""
     if not starts:
         raise CorruptLog(f"{path}: the first segment's sidecar is missing or unreadable")
     first = starts[0]
@@ -498,8 +498,8 @@ def _runs(meta: SnapshotMeta, manifest: SnapshotManifest | None, terms: Terms) -
 def _states_at_end(
     config: LogConfig, segments: Sequence[Segment], saved: StatesSnapshot | None
 ) -> StatesSnapshot:
-    """Return the producers and transactions at the log's end, from the `saved` table and the
-    batches after it."""
+    """Return the state of the idempotent producers and transactions at the log's end, computed from
+    the state `saved` and the batches after it."""
     states, offset = LogStates(config), segments[-1].end_offset
     if saved is not None:
         states.restore(saved)
@@ -579,8 +579,8 @@ def _read_recent(
     runs: TermRuns,
     start: LogPosition,
 ) -> StatesSnapshot | None:
-    """Return the file's table of producers, or None unless the log still has the entry at which it
-    was saved."""
+    """Return the producers' state that the file `name` has saved, or None unless the log still has
+    the Raft entry at which it was saved."""
     file = files.fs.open(name)
     try:
         position, table = decode_recent(file.pread(file.size(), 0), name)

@@ -72,7 +72,9 @@ class Remover:
     def __init__(
         self, fs: FileSystem, reactor: Reactor, close_released: Callable[[], None]
     ) -> None:
-        """`close_released` closes the files that only stayed open for jobs that have ended."""
+        """Prepare to delete files on the reactor's background thread. `close_released` is called
+        before deletions, to close the files that were only kept open for sync jobs that have
+        ended."""
         self._fs = fs
         self._reactor = reactor
         self._close_released = close_released
@@ -82,9 +84,9 @@ class Remover:
         self.is_busy = False
 
     def add(self, garbage: UnusedFiles) -> None:
-        """Queue the deletion of closed files. They are only deleted if a sync job has set
-        `garbage.may_go` by then, so the caller must submit that job before it returns to the event
-        loop."""
+        """Queue the deletion of closed files. They are only deleted if a sync job has first made
+        durable a `log.snapshot` without them, and set `garbage.may_go`. So the caller must submit
+        that job before it returns to the event loop."""
         if garbage.paths:
             self._add(garbage.paths[0], garbage.remove(self._fs), None)
 

@@ -22,7 +22,7 @@ class LogScrub:
 
     def __init__(self, log: PartitionLog, offset: int = 0) -> None:
         self.offset = offset
-        """The batches below this offset are verified."""
+        """The verification of the log has covered the batches below this offset."""
         self.is_over = False
         self._log = log
         self._end = log.end

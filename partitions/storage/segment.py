@@ -184,8 +184,8 @@ class BatchFile(ABC):
 
 
 class Segment(BatchFile):
-    """One segment of the Raft log. Its indices and offsets are the log's, and its positions are
-    bytes in the `.log` file."""
+    """One segment of a partition's log. Its Raft indices and offsets are absolute, not relative to
+    the segment, and its positions are bytes in its `.log` file."""
 
     __slots__ = (
         "described",
@@ -224,14 +224,14 @@ class Segment(BatchFile):
         self.first_timestamp = -1
         """`segment.ms` counts from this timestamp of the first batch; -1 if there is none."""
         self.seen_ms = -1
-        """This is when the broker first saw a batch in the segment, or -1. It replaces a missing
-        `first_timestamp`."""
+        """This is when the broker first saw a batch in the segment, or -1. If the first batch has
+        no timestamp, `segment.ms` counts from this time instead."""
         self.times_saved = False
         """This is true if the segment's `.raft` file has a TIMES record, which confirms that the
         index has the records' real timestamps. A restart then need not check the batches for that
         (`time_check`)."""
         self.next_point = 0
-        """The first batch from this position on becomes the next index point."""
+        """The first batch from this byte position on gets the next entry in the sparse index."""
         self.reset_tail(self.first_index, FilePosition(0, self.base))
 
     def opening(self) -> list[bytes]:
@@ -284,7 +284,8 @@ class Segment(BatchFile):
         self._tail_offset = array("Q", (file_position.offset,))
 
     def forget_tail(self) -> bool:
-        """Drop the cached positions of entries, except the end. Return whether there were any."""
+        """Empty the cache of the newest Raft entries' file positions, except for the segment's end.
+        Return whether it had any others."""
         had_any = len(self._tail_offset) > 1
         self.reset_tail(self.last_index + 1, FilePosition(self.size, self.end_offset))
         return had_any
@@ -310,7 +311,8 @@ class Segment(BatchFile):
         self.extend(position + header.length + LENGTH_PREFIX_BYTES, end_offset)
 
     def extend(self, position: int, offset: int) -> None:
-        """Add one entry, which ends at byte `position` and at `offset`."""
+        """Advance the segment's end by one Raft entry, which ends at byte `position` and at
+        `offset`."""
         self.last_index += 1
         self.size = position
         self.end_offset = offset
@@ -370,8 +372,8 @@ class Segment(BatchFile):
     def next_batch(
         self, batches: Iterator[tuple[int, BatchHeader]], position: int
     ) -> tuple[int, BatchHeader]:
-        """Return the next item of `batches`. The log has that batch, so raise CorruptLog if the
-        file does not."""
+        """Return the next (position, header) of `batches`, where the caller knows that a batch must
+        follow. Raises CorruptLog if the segment's file has none."""
         found = next(batches, None)
         if found is None:
             raise self.corrupt(position, "a batch is missing")

@@ -71,7 +71,8 @@ class ZeroEntry(NamedTuple):
     kind: EntryKind
     base: int
     position: int
-    """The next batch starts at this byte position of the segment."""
+    """This Raft entry has no bytes in the segment's `.log` file. The batch that follows it starts
+    at this byte position there."""
     payload: bytes
 
 
@@ -164,7 +165,8 @@ def _body(record: Record) -> tuple[int, bytes]:
 
 
 def decode(data: bytes, salt: int, position: int) -> Iterator[tuple[int, Record]]:
-    """Yield each record from `position` on with its end position, until the bytes are no record.
+    """Decode the records of a segment's `.raft` file from `position` of `data` on, and yield each
+    with its end position. Stop at the first bytes that are not a valid record.
 
     Memory is bounded by `data`. Records are not checked against each other.
     """

@@ -50,18 +50,23 @@ class SnapshotReceiver:
         self._lengths: tuple[int, ...] = ()
         self._pages: list[RemoteIndexPage] = []
         self._manifest: SnapshotManifest | None = None
-        """This is the received manifest, without its producers and transactions."""
+        """This is the received snapshot's manifest (the contents of `log.snapshot`), without its
+        producers and transactions, which are decoded later."""
         self._frame = b""
-        """This is the encoded manifest, until its producers and transactions are decoded."""
+        """This is the received snapshot's manifest (the contents of `log.snapshot`) in encoded
+        form. It is kept until the producers and transactions in it are decoded."""
         self._files: FileReceiver
         self._paths: set[str] = set()
         self._own: SnapshotManifest | None = None
-        """This is the manifest of the new log, once `install_job` has been called."""
+        """This is the manifest (the contents of `log.snapshot`) for the log that replaces the local
+        one; None until `install_job` has been called."""
 
     def write(self, cursor: int, data: bytes) -> int:
-        """Add bytes of the stream from `cursor` on; returns the next expected cursor.
+        """Receive the snapshot's bytes `data`, which begin at its byte position `cursor`. Return
+        the position that is expected next.
 
-        Bytes may be repeated. A gap is a PeerFault, and so is a manifest beyond MANIFEST_BYTES_MAX.
+        Bytes may be repeated. A gap raises PeerFault, and so does a manifest (the snapshot's
+        metadata) larger than MANIFEST_BYTES_MAX.
         """
         have = self._received
         if cursor > have:
@@ -78,7 +83,8 @@ class SnapshotReceiver:
         return self._received
 
     def _add_to_manifest(self, data: memoryview) -> memoryview:
-        """Buffer the bytes of `data` that belong to the manifest, and return the rest."""
+        """Buffer the bytes of `data` that belong to the snapshot's manifest (its metadata, which
+        comes first), and return the rest."""
         if len(self._data) + len(data) > MANIFEST_BYTES_MAX:
             raise PeerFault(
                 "the manifest of a received partition snapshot is too large: it may have at most "
@@ -91,8 +97,8 @@ class SnapshotReceiver:
         return data[max(0, size - begin) :]
 
     def _add_to_pages(self, data: memoryview) -> memoryview:
-        """Take the bytes of `data` that belong to the pages of remote segments, and return the
-        rest."""
+        """Take the bytes of `data` that belong to the snapshot's list of segments in the object
+        store, and return the rest."""
         while data and len(self._pages) < len(self._lengths):
             missing = self._lengths[len(self._pages)] - len(self._data)
             self._data += data[:missing]
@@ -141,8 +147,9 @@ class SnapshotReceiver:
         return self._sync.install_job(lambda: encode_manifest(self._with_states()))
 
     def _with_states(self) -> SnapshotManifest:
-        """Return the manifest of the new log. The first call, in the install job, decodes its
-        producers and transactions."""
+        """Return the manifest (the contents of `log.snapshot`) of the log that replaces the local
+        one. The first call, which the installation makes on a storage thread, decodes its producers
+        and transactions."""
         assert self._own is not None
         if self._frame:
             received, _ = decode_manifest_frame(self._frame, _NAME)
@@ -150,8 +157,8 @@ class SnapshotReceiver:
         return self._own
 
     def install(self) -> None:
-        """Switch to the new log in memory. If no `install_job` came first, this runs one, and
-        blocks."""
+        """Switch in memory to the log that the received snapshot describes. If `install_job` has
+        not replaced the log on disk yet, do that first, which blocks."""
         if self._own is None:
             self.install_job()()
         self._installed(self._with_states())

@@ -187,8 +187,8 @@ def decode_manifest(data: bytes, name: str) -> SnapshotManifest:
 
 
 def with_pages(manifest: SnapshotManifest, pages: Sequence[RemoteIndexPage]) -> SnapshotManifest:
-    """Add the pages of remote segments to a manifest from `decode_manifest_frame`. Raises
-    ValueError if they do not fit."""
+    """Complete a manifest from `decode_manifest_frame` with its list of segments in the object
+    store, whose encoded parts are `pages`. Raises ValueError if they do not fit."""
     if not pages:
         return manifest
     segments = RemoteList(pages)
@@ -200,7 +200,9 @@ def with_pages(manifest: SnapshotManifest, pages: Sequence[RemoteIndexPage]) -> 
 def decode_manifest_frame(
     data: bytes, name: str, *, with_states: bool = True
 ) -> tuple[SnapshotManifest, tuple[int, ...]]:
-    """Decode a manifest without its remote segments, and return it with the lengths of their pages.
+    """Decode a `log.snapshot` file up to its list of segments in the object store. Return the
+    manifest without those segments, and the lengths of the list's encoded parts (pages), which
+    follow in the file.
 
     Validating the producers takes most of the time. Without `with_states` that is left out, and the
     result has no producers and transactions.
@@ -225,8 +227,9 @@ def _frame_bytes(data: bytes) -> int:
 
 
 def check_manifest(data: bytes, name: str) -> None:
-    """Raise CorruptLog if a manifest's checksum is wrong. Its producers, which may be many, are
-    only decoded if pages of remote segments follow."""
+    """Raise CorruptLog if a checksum in `data`, the contents of a `log.snapshot` file, is wrong.
+    Its producers, which may be many, are only decoded if the file also lists segments in the object
+    store."""
     if _frame_bytes(data) < len(data):
         decode_manifest(data, name)  # only the frame tells the pages apart
     else:
@@ -270,8 +273,8 @@ def decode_recent(data: bytes, name: str) -> tuple[LogPosition, StatesSnapshot]:
 
 
 def encode_producers(producers: Mapping[int, ProducerState]) -> bytes:
-    """Encode a table's producers as a CBOR list. Each is encoded by a call of its own, because
-    cbor2 keeps the interpreter's lock: one call for all would stop the event loop from any
+    """Encode the states of idempotent producers as a CBOR list. Each is encoded by a call of its
+    own, because cbor2 holds the GIL: one call for all would stop the event loop, even from another
     thread."""
     head = bytearray(cbor2.dumps(len(producers)))
     head[0] |= _CBOR_LIST
@@ -327,8 +330,8 @@ def _unframe(magic: bytes, data: bytes, name: str, kinds: Mapping[int, CborSchem
 def _pack(
     snapshot: StatesSnapshot, producers: bytes = b"", *, in_full: bool = False
 ) -> tuple[int, list[Any]]:
-    """Return the lowest format version that holds the states, and their fields in that version.
-    `in_full` forces the newest version."""
+    """Return the lowest file format version that can hold the producers and transactions in
+    `snapshot`, and the fields to encode in that version. `in_full` forces the newest version."""
     states = [snapshot.offset, -1, _Encoded(producers or encode_producers(snapshot.producers))]
     transactions = [list(pair) for pair in sorted(snapshot.transactions.items())]
     if snapshot.samples or in_full:

@@ -49,8 +49,9 @@ DIRTY_MIN = 6
 """A log with fewer unsynced files than this may always begin a new segment. One with more has to
 wait for a sync if the whole broker has PINNED_MAX unsynced files."""
 RECENT_BYTES = 64 * 1024
-"""Opening a log may write to the end of a file, but at most this many bytes. If the file cannot
-stay open until it is synced, the sync verifies that many."""
+"""A log that was just opened may have written to the end of a file, but at most this many bytes. If
+the file must be closed before it is synced, the sync reads that many back, to verify that no write
+was lost."""
 _DETAIL = Struct("<BQIQQQ")
 _VERSION = 1
 
@@ -66,12 +67,14 @@ class Detail(NamedTuple):
 
 
 def encode_detail(birth: tuple[int, int], base: int, size: int, side_size: int) -> bytes:
-    """Encode the fields of a `Detail` for `Checkpoint.detail`."""
+    """Encode the part of a checkpoint that only the partition's log interprets: the log's identity
+    (`birth`), and its active segment's base offset, size, and size of the `.raft` file."""
     return _DETAIL.pack(_VERSION, *birth, base, size, side_size)
 
 
 def decode_detail(data: bytes) -> Detail:
-    """Decode Checkpoint.detail. Raises CorruptLog."""
+    """Decode the part of a checkpoint that only the partition's log interprets: the log's identity,
+    and where its active segment ended. Raises CorruptLog."""
     try:
         version, index, term, base, size, side_size = _DETAIL.unpack(data)
     except StructError:
@@ -183,8 +186,8 @@ class SyncState:
         file.pwrite(buffers, position)
 
     def write_direct(self, path: str, buffers: Sequence[Buffer], position: int) -> None:
-        """Append to a segment that the caller syncs right afterwards, through `pin`. The write may
-        be queued for that sync, which does it with direct I/O; see `write_queue`."""
+        """Append to a segment's file that the caller syncs right afterwards. The write may be
+        queued for that sync, which does it with direct I/O; see `write_queue`."""
         file = self._dirty.get(path) or self.touch(path, 0)
         if not position or not isinstance(file, PartitionFile):
             self.write(path, buffers, position)
@@ -227,7 +230,8 @@ class SyncState:
         return PinnedSegment(self, self.files.pin(path), path)
 
     def sync_directory(self, created: int) -> None:
-        """Make the names of the first `created` files durable; on any thread."""
+        """Sync the log's directory, which makes durable the names of the first `created` files that
+        the log has created. Any thread may call this."""
         self.files.fs.sync_directory(self.path)
         self.durably_created = max(self.durably_created, created)
 
@@ -248,7 +252,8 @@ class SyncState:
             self.touch(path, 0).truncate(position)
 
     def names_changed(self) -> None:
-        """Make the next job sync the directory, because another process has created files in it."""
+        """Make the log's next sync job also sync its directory, because another process has created
+        files there."""
         self._names_dirty = True
 
     def remove(self, segment: Segment) -> None:
@@ -368,8 +373,8 @@ class SyncState:
             list(garbage.remove(self.files.fs))
 
     def close(self) -> None:
-        """Keep jobs that have not begun from changing the directory. It may be removed once the
-        running jobs have finished."""
+        """Keep the log's sync jobs that have not begun from changing its directory. The directory
+        may be removed once the running jobs have finished."""
         self._closed = True
         self._forget(list(self._dirty))
 
@@ -387,8 +392,7 @@ class SyncState:
             self._write_manifest(data, "install")
 
     def installed(self, paths: Sequence[str]) -> None:
-        """Delete these files of the old log, now that the log of an installed snapshot is in
-        use."""
+        """Delete `paths`, the files of a log that a leader's snapshot has just replaced."""
         self._installs += 1
         self._names_dirty = True  # The sidecar of the new log is made without `write`.
         self._forget(paths)

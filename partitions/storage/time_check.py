@@ -35,8 +35,8 @@ class TimeCheck:
         self._is_wrong = False
         """This is true once a record was found that is later than its batch's header claims."""
         self._found = [(0, -1)]
-        """This has a (byte position, timestamp) pair for each batch in this step that has raised
-        the largest timestamp found so far."""
+        """This has a (byte position, timestamp) pair for each batch that has raised the largest
+        timestamp found so far, since the file's index was last corrected."""
 
     @property
     def is_over(self) -> bool:
@@ -44,7 +44,8 @@ class TimeCheck:
         return self.file.unchecked_bytes != self._end or not self._end
 
     def read(self) -> None:
-        """Read the next batches. Raises OSError, and CorruptLog if the file is gone."""
+        """Read the file's next batches, and note records whose timestamps are later than their
+        headers say. Raises OSError, and CorruptLog if the file is gone."""
         handle = self.file.files.fs.open(self.file.log_path)
         try:
             self._reached = self._read(handle, self._position)

@@ -16,7 +16,8 @@ from raftlog.types import Buffer
 
 
 class WriteQueue:
-    """Queues appends to one file. The event loop adds them, and any thread may `finish` them."""
+    """Queues appends to one file. The event loop adds them, and any thread may write them to the
+    file by calling `finish`."""
 
     __slots__ = (
         "_buffers",

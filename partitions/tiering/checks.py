@@ -43,10 +43,11 @@ async def fault_of(store: ObjectStore, segment: RemoteSegment) -> str:
 async def compare_page(
     store: ObjectStore, named: RemoteList, first: RemoteSegment
 ) -> tuple[list[RemoteSegment], int]:
-    """Compare one page of the store's listing, from the segment `first` on, with the list `named`.
+    """List one page of the objects in a partition's folder, from the segment `first` on, and
+    compare it with `named`, the remote segments that the partition's log expects there.
 
-    Return the segments that the page does not show with their sizes, which the caller must check
-    with `fault_of`, and the offset up to which the list was compared.
+    Return the segments whose objects are not listed with the expected sizes, which the caller must
+    check with `fault_of`, and the offset up to which `named` was compared.
     """
     after = f"{first.prefix}/{first.base:020d}"
     page = await Call[ObjectListing](partial(store.list, first.prefix, after))
@@ -71,7 +72,8 @@ def checked_index(segment: RemoteSegment, data: bytes) -> RemoteIndex:
 
 
 def check_chunks(segment: RemoteSegment, index: RemoteIndex, chunks: range, data: bytes) -> None:
-    """Raise ObjectDamaged unless `data` has the checksums that `index` has for these `chunks`."""
+    """Verify downloaded parts of a remote segment. `data` has the 1 MiB chunks with the numbers
+    `chunks`; raise ObjectDamaged unless each has the checksum that `index` records for it."""
     for at, number in enumerate(chunks):
         if not index.has_chunk(number, data[at * CHUNK_BYTES : (at + 1) * CHUNK_BYTES]):
             reason = f"the checksum of the bytes from {number * CHUNK_BYTES} on is wrong"

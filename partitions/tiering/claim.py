@@ -74,7 +74,8 @@ class UploadStop(NamedTuple):
 class _Found(NamedTuple):
     head: Head | None
     end: int
-    """This is the highest end offset of the segments that were listed."""
+    """This is the highest end offset of the segments that a listing of the partition's folder in
+    the object store has found."""
 
 
 def new_serial(replica: PartitionReplica, around: Surroundings) -> int:
@@ -99,11 +100,12 @@ class Claim:
         self.is_held = False
         self.stop: UploadStop | None = None
         self.accepted = ""
-        """This is the id of the `UploadStop` after which an operator has resumed the uploads, and
-        so agreed to delete the objects that the log does not list; empty if there is none."""
+        """If an operator has resumed a partition's stopped uploads, this is the id that the
+        operator passed (`UploadStop.id`); otherwise it is empty. It approves deleting the objects
+        in the partition's folder that its log does not list."""
         self.discards = False
-        """This is true while the folder still has objects that the log does not list, and whose
-        deletion an operator has approved."""
+        """This is true while the partition's folder in the object store still has objects that its
+        log does not list, and whose deletion an operator has approved."""
         self._accepted_us = 0
         self._replica = replica
         self._prefix = prefix
@@ -113,8 +115,9 @@ class Claim:
         self._has_marker = False
 
     async def confirm(self) -> bool:
-        """Return whether this replica was still the leader at some moment after the call. If so,
-        nothing that was listed before the call comes from a later leader."""
+        """Return whether this replica was still the Raft leader at some moment after the call. If
+        so, no object that an earlier listing of the object store has shown was written by a later
+        leader."""
         return self._leads() and await Call[bool](self._replica.confirm) and self._leads()
 
     async def take(self) -> bool:
@@ -173,32 +176,36 @@ class Claim:
 
     @property
     def lacks_marker(self) -> bool:
-        """Whether this leader has stopped its uploads because of another cluster's objects, and has
-        yet to store the marker object that keeps those from being deleted with the topic."""
+        """Whether this leader has stopped uploading because it found another cluster's objects in
+        the partition's folder, and has yet to write a marker object. That marker keeps the other
+        cluster's objects from being deleted when the topic is."""
         return self.stop is not None and not self._has_marker
 
     async def holds(self) -> bool:
-        """Return whether this leader may still write in the partition's folder. That ends when a
-        new listing shows a manifest with a higher name than any that this leader has written."""
+        """Return whether this leader may still write in the partition's folder of the object store.
+        That ends when the folder has a manifest (a stored list of the partition's segments) that
+        supersedes all that this leader has written."""
         if self.is_held and self._writer.is_below((await self._list(HEADS)).head):
             self.is_held = False
         return self.is_held
 
     def is_discard_due(self) -> bool:
-        """Return whether it is time to delete the objects that the log does not list, after an
-        operator has approved that.
+        """Return whether it is time to delete the objects in the partition's folder that its log
+        does not list, after an operator has approved that.
 
-        If the feature level does not allow owner tokens, this cluster cannot tell whether it runs
-        on copies of another cluster's disks. It then waits some minutes, so that the original, if
-        it is running, can take the folder back and so cancel the deletion.
+        At old feature levels, clusters store no tokens that prove who owns the folder, so this
+        cluster cannot tell whether it runs on copies of another cluster's disks. It then waits some
+        minutes, so that the original, if it is running, can take the folder back and so cancel the
+        deletion.
         """
         around = self._around
         wait_us = 0 if around.ownership.has_tokens else removal_wait_us(around.queues.limits())
         return around.reactor.now_us() >= self._accepted_us + wait_us
 
     def discarded(self) -> None:
-        """Record that the objects whose deletion an operator has approved are gone, and so is the
-        marker object that protected them."""
+        """Record that the deletion which an operator has approved is complete: the partition's
+        folder no longer has the objects that its log does not list, nor the marker object that
+        protected them."""
         self.discards = self._has_marker = False
         self.accepted = ""
 

@@ -51,15 +51,17 @@ class DeletedTopic:
         self._due_us = 0
         self._intervals = Backoff(1, LISTING_INTERVALS)
         self._after = ""
-        """An unfinished listing of the folder continues after this key."""
+        """A paginated listing of the deleted topic's objects continues after this key."""
         self._has_removed = False
         self._quiet_us: int | None = None
-        """Since this time, every listing has found the folder empty, and no broker was fenced."""
+        """Since this time, the deleted topic's folder in the object store was empty whenever it was
+        listed, and no broker was fenced."""
         self._all_heard = False
 
     def look(self, all_heard: bool) -> None:
-        """Schedule the job if it is due; call this periodically. `all_heard` means that no broker
-        is fenced."""
+        """Schedule the deletion of the deleted topic's objects if it is due; call this
+        periodically. `all_heard` means that no broker is fenced, so that none can have missed the
+        topic's deletion."""
         self._all_heard = all_heard
         if not all_heard:
             self._quiet_us = None
@@ -70,7 +72,8 @@ class DeletedTopic:
         return self._around.ownership.may_remove and self._around.reactor.now_us() >= self._due_us
 
     async def _turn(self) -> bool:
-        """Delete the objects in one page of the listing. Return whether more pages follow."""
+        """List one page of the deleted topic's objects in the object store, and delete them. Return
+        whether more pages follow."""
         around = self._around
         if not self._is_due():
             return False
@@ -104,8 +107,9 @@ class DeletedTopic:
         return is_kept
 
     def _listed(self) -> bool:
-        """Schedule the next listing of the folder, or forget the topic if it has been empty for
-        long enough."""
+        """After a complete listing of a deleted topic's folder, schedule the next one. If the
+        folder has been empty for long enough, ask the controller instead to drop the topic from its
+        metadata."""
         if self._has_removed:
             self._has_removed = False
             return self._pause()

@@ -32,9 +32,9 @@ class RemoteGarbage(NamedTuple):
     log_start: int
     segments: RemoteList
     head: Head
-    """Manifests with a lower (term, number) than this may be deleted. It identifies the manifest
-    that the leader has stored last. If tiering is off, it is one higher, so that all are
-    deleted."""
+    """This is the version, as (term, number), of the manifest (the stored list of the partition's
+    segments) that the leader has written last. Manifests with a lower version may be deleted. If
+    tiering is off, it is one higher, so that all are deleted."""
     serial: int
     """This is the serial number in the keys of the leader's current uploads. Its uploads with a
     lower one may be deleted, unless `segments` lists them."""

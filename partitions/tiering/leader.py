@@ -61,16 +61,18 @@ REPAIR_INTERVALS_MAX: Final = 128
 """If a segment's object is lost or damaged again and again, the leader waits longer before each new
 upload of it, up to this many times `remote.log.manager.task.interval.ms`."""
 CLAIM_CHECKS: Final = 4
-"""At feature levels without owner tokens, a leader looks for manifests of other clusters this many
-times per `removal_wait_us`. So it notices a cluster that was started from copies of this one's
-disks before that cluster begins to delete objects."""
+"""At old feature levels, clusters store no tokens that prove who owns a folder of the object store.
+A leader then looks for other clusters' manifests (lists of segments) this many times within the
+period after a start in which a cluster deletes nothing (`removal_wait_us`). So it notices a cluster
+that was started from copies of this one's disks before that cluster begins to delete objects."""
 BAD_MAX: Final = 1000
-"""A leader remembers at most this many segments with a bad object: the newest, of which it may
-still have local copies."""
+"""A leader remembers at most this many remote segments whose objects are missing or damaged. It
+keeps the newest, which it may still be able to upload again from its disk."""
 
 
 class _Description(NamedTuple):
-    """The state of a partition from which its manifest is written, and its garbage is decided."""
+    """A partition's tiered state at one moment. The leader writes it to the object store as a
+    manifest, and then decides from it which objects are no longer needed."""
 
     facts: TopicFacts
     log_start: int
@@ -80,7 +82,8 @@ class _Description(NamedTuple):
 
 
 class _Repairs(NamedTuple):
-    """How often a segment was uploaded again, and when that may be done next."""
+    """Counts how often a remote segment was uploaded again because its objects were missing or
+    damaged, and has the earliest time for the next upload."""
 
     times: int = 0
     not_before_us: int = 0
@@ -93,7 +96,8 @@ class TierLeader:
     def __init__(
         self, replica: PartitionReplica, prefix: str, facts: TopicFacts, around: Surroundings
     ) -> None:
-        """`replica` must be the leader, and have committed an entry of its own term."""
+        """Prepare the tiered storage jobs of one partition's leader, whose objects are in the
+        folder `prefix`. `replica` must have committed an entry of its own term."""
         self.name = f"{replica.topic}-{replica.partition}"
         self.replica = replica
         self.term = replica.leader_epoch
@@ -118,9 +122,9 @@ class TierLeader:
         log's list of remote segments is empty."""
         self._turns_off = False
         self._namings = 0
-        """This counts the `Uploaded` entries that are proposed but not committed yet. They exclude
-        the entry that turns tiering off: that is not proposed while this is above 0, and they are
-        not proposed while `_turns_off` is set."""
+        """This counts the log entries that announce uploaded segments (`Uploaded`), and are
+        proposed but not committed yet. While there are any, the leader does not propose to turn
+        tiering off; while it proposes that (`_turns_off`), it announces no uploads."""
         self._transfer: ObjectUpload | None = None
         self._restore: TieredRestore | None = None
         self._described: _Description | None = None
@@ -129,20 +133,25 @@ class TierLeader:
         self._beyond_repair: set[RemoteSegment] = set()
         self._repairs: dict[RemoteSegment, _Repairs] = {}
         self._swept_start = 0
-        """The objects below this log start offset have been deleted."""
+        """The leader has deleted the remote segments below this log start offset from the object
+        store."""
         self._trimmed = ""
-        """An unfinished listing of the objects below the log start continues after this key."""
+        """When the log start has moved, the leader lists the objects below it, page by page, to
+        delete them. That listing continues after this key."""
         self._sweep_us = 0
         self._sweep_intervals = Backoff(SWEEP_INTERVALS_MIN, SWEEP_INTERVALS_MAX)
         self._after: str | None = None
-        """An unfinished listing of the whole folder continues after this key; None if there is
-        none."""
+        """The leader lists its partition's whole folder now and then, page by page, to find
+        unneeded objects. That listing continues after this key; None if none is under way."""
         self._checked_us = 0
-        """This is when the folder was last checked for a higher manifest than this leader's."""
+        """This is when the leader last checked the object store for a manifest (a list of the
+        partition's segments) that supersedes its own, which would mean that someone else writes
+        there."""
 
     @property
     def leads(self) -> bool:
-        """Whether the replica is still the leader of the term for which these jobs were made."""
+        """Whether the replica still leads its partition, in the same Raft term in which this
+        `TierLeader` was created."""
         return self.replica.is_leader and self.replica.leader_epoch == self.term
 
     @property
@@ -152,16 +161,17 @@ class TierLeader:
 
     @property
     def _may_upload(self) -> bool:
-        """Whether this leader may upload segments now. It must first have stored a manifest in this
-        term, and since tiering was last turned off. Otherwise a later leader could find a manifest
-        from before tiering was turned off, beside a log that has new remote segments."""
+        """Whether this leader may upload segments now. It must first have stored a manifest (the
+        list of the partition's remote segments) in this term, and since tiering was last turned
+        off. Otherwise a later leader could find a manifest from before tiering was turned off,
+        beside a log that has new remote segments."""
         described = self._described
         is_described = described is not None and described.serial == self._serial
         return self._copies and self.claim.is_held and is_described and not self._turns_off
 
     def look(self) -> None:
-        """Schedule the jobs that are due. Call this periodically, and once more when the leadership
-        has ended, which cancels them."""
+        """Schedule the partition's uploads, deletions and other tiered storage jobs that are due.
+        Call this periodically, and once more when the leadership has ended, which cancels them."""
         if self._transfer is not None and not self._copies:
             self._transfer.cancel()
         if not self.leads:
@@ -221,8 +231,9 @@ class TierLeader:
         return True
 
     def safe_end(self) -> int:
-        """Return the offset below which local copies may be deleted: a stored manifest lists the
-        segments below it, and none of their objects is known to be bad."""
+        """Return the offset below which local segments may be deleted, because they are safe in the
+        object store: the partition's manifest there lists them, and none of their objects is known
+        to be missing or damaged."""
         if self._described is None or not (self.claim.is_held and self._around.ownership.may_write):
             return 0
         start = self.replica.local_start_offset
@@ -253,8 +264,9 @@ class TierLeader:
         """Commit an entry that adds uploaded segments to the log's list of remote segments, and
         return whether that succeeded.
 
-        `serial` is the leader's serial number from when the uploads began. It has changed if
-        tiering was turned off since: the segments are then not added, and become garbage.
+        `serial` is the number that the leader put into object keys when these uploads began. The
+        leader picks a new one when tiering is turned off; segments with the old one are then not
+        added, and are deleted later.
         """
         if self._turns_off or serial != self._serial:
             return False
@@ -440,8 +452,9 @@ class TierLeader:
             self._uploads.want()
 
     def can_repair(self, segment: RemoteSegment) -> bool:
-        """Return whether this broker has all records of a bad segment, and no repair has proved
-        futile."""
+        """Return whether a remote segment whose objects are missing or damaged can be uploaded
+        again: this broker's disk has all its records, and no earlier attempt has failed to
+        reproduce it."""
         return segment.base >= self.replica.log.files_start and segment not in self._beyond_repair
 
     def _to_repair(self) -> RemoteSegment | None:
@@ -451,8 +464,9 @@ class TierLeader:
         return min([x for x in due if self.can_repair(x) and named.names(x.data_key)], default=None)
 
     async def _repair(self, bad: RemoteSegment) -> None:
-        """Upload a bad segment again from local files. Replicas compact on their own, so these
-        files may differ from the first uploader's; the segment is then beyond repair."""
+        """Upload a missing or damaged remote segment again from local files. Replicas compact
+        independently, so these files may differ from what was first uploaded; the segment is then
+        marked as beyond repair."""
         plan = await self._read(partial(self.replica.upload_again, bad))
         sent = None if plan is None or plan.size != bad.size else await self._counted(plan, bad)
         if sent is not None and sent.index_crc == bad.index_crc:
@@ -485,8 +499,9 @@ class TierLeader:
         return await self._sweep()
 
     async def _sweep(self) -> bool:
-        """Delete the garbage in one page of the folder's listing, and return whether more is due.
-        If the log start has moved, the oldest objects come first."""
+        """List one page of the partition's objects, delete those that are no longer needed, and
+        return whether more is to be done. If the log start has moved, the oldest objects come
+        first."""
         garbage = self._garbage
         if garbage is None:
             return False
@@ -511,8 +526,8 @@ class TierLeader:
         return more
 
     async def _sweep_page(self, garbage: RemoteGarbage, after: str) -> tuple[str, bool]:
-        """Delete the garbage in the page of the listing that follows the key `after`. Return the
-        page's last key, and whether more pages follow."""
+        """List one page of the partition's objects after the key `after`, and delete those that
+        `garbage` declares unneeded. Return the page's last key, and whether more pages follow."""
         store, stored = self._around.store, head_key(self._prefix, *self._writer.head)
         keys, more = await page_of(store, self._prefix, after)
         found = [*filter(garbage.has, keys)]
@@ -525,7 +540,8 @@ class TierLeader:
         return keys[-1] if keys else "", more
 
     async def _discard(self) -> None:
-        """Remove all segments of the other history, whatever their terms."""
+        """Delete the segments that a diverged copy of this log has uploaded to the partition's
+        folder, whatever their Raft terms. An operator has approved that."""
         store, keys, more = self._around.store, [""], True
         while more:
             keys, more = await page_of(store, self._prefix, keys[-1])

@@ -36,7 +36,8 @@ class LocalCopies:
         self._around = around
 
     def look(self) -> None:
-        """Schedule the job if local retention has segments to delete. Call this periodically."""
+        """Schedule the deletion of this replica's uploaded segments from the disk, if local
+        retention calls for any. Call this periodically."""
         if self._target() is not None:
             self.job.want()
 

@@ -17,7 +17,8 @@ from raftlog.seams import Reactor
 from raftlog.tasks import run
 
 AT_ONCE: Final = 4
-"""This many partitions are compared at the same time."""
+"""Before tiered storage switches to a new URL, a broker verifies that its remote segments are
+there. It checks this many partitions at the same time."""
 KEPT_US: Final = 15 * 60 * 1_000_000
 """If the check of an object store at a new URL outlasts the request that started it, a repeated
 request may reuse its result for this long after it has ended."""
@@ -32,13 +33,14 @@ class MoveCheck:
         self._present = present
         self._new = new
         self._compared: dict[str, int] = {}
-        """For each partition's folder, the new store has all segments below this offset."""
+        """This maps each partition's folder to the offset below which all its segments were found
+        in the object store at the new URL."""
         self._is_long = self._has_advanced = False
         self._ended_us: int | None = None
         self._workers = self._partitions_left = 0
         self._doubts: list[str] = []
-        """These messages describe objects that the new store lacks, while it is being checked
-        whether the present store lacks them too."""
+        """These messages describe objects that are missing at the object store's new URL. Each
+        stays here while the broker checks whether the object is missing at the present URL too."""
         self._problem = ""
         self._done: Callable[[str], None] = lambda problem: None
 

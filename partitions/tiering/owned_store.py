@@ -43,15 +43,17 @@ class OwnedStore:
     def get(
         self, key: str, position: int, length: int, done: OnBytes, *, background: bool = False
     ) -> None:
-        """Read a range of an object, which any cluster may do."""
+        """Read a byte range of an object. Reads are allowed even if another cluster owns the
+        objects."""
         self._store.get(key, position, length, done, background=background)
 
     def list(self, folder: str, after: str, done: OnListing) -> None:
-        """List a page of a folder's objects, which any cluster may do."""
+        """List one page of a folder's objects. That is allowed even if another cluster owns
+        them."""
         self._store.list(folder, after, done)
 
     def folders(self, folder: str, done: OnFolders) -> None:
-        """List the subfolders of a folder, which any cluster may do."""
+        """List the subfolders of a folder. That is allowed even if another cluster owns it."""
         self._store.folders(folder, done)
 
     def _if_owned(self, begin: Callable[[], None], failed: Done) -> None:

@@ -1,4 +1,5 @@
-"""The objects that say which cluster owns a folder of the object store.
+"""Reads and writes *owner tokens*: small objects by which a cluster proves that it, and not a copy
+of it, owns its folder in the object store.
 
 Each token is an object of its own, and the one with the highest name counts. So no write has to be
 conditional, and one that arrives late does no harm.
@@ -31,7 +32,8 @@ class OwnerToken(NamedTuple):
 
     @classmethod
     def of(cls, record: OwnerTokenSet) -> OwnerToken:
-        """Return the token in a committed record of the cluster's metadata."""
+        """Build an `OwnerToken` from `record`, the form in which the cluster's metadata stores
+        it."""
         return cls(record.generation, record.number, record.token)
 
 

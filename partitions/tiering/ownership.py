@@ -89,8 +89,9 @@ class ClusterAccess(NamedTuple):
     forget: Callable[[bytes], None]
     """This tells the controller that a deleted topic has no objects any more."""
     set_token: Callable[[bytes | None, OwnerTokenSet, OnDone], None]
-    """This replaces the cluster's owner token if that is still the given one, and calls back with
-    True once the change is committed."""
+    """This replaces the token in the metadata by which the cluster proves that it owns its folder
+    in the object store, if the present token equals the first argument. It calls back with True
+    once the change is committed."""
 
 
 def removal_wait_us(limits: TieringLimits) -> int:
@@ -100,10 +101,12 @@ def removal_wait_us(limits: TieringLimits) -> int:
 
 
 class Ownership:
-    """Tracks on one broker whether its cluster owns the folder in the object store.
+    """Tracks on one broker whether its cluster, and not a copy of it, owns its folder in the object
+    store.
 
-    Each broker compares the stored token by itself, and the controller renews it. After a start, a
-    broker passes through these states:
+    The owner proves that with a token, an object that its controller renews. Each broker compares
+    the stored token with the cluster's metadata. After a start, a broker passes through these
+    states:
 
     | State       | may_write | may_remove | Ends when                                       |
     |-------------|-----------|------------|-------------------------------------------------|
@@ -121,12 +124,14 @@ class Ownership:
         limits: Callable[[], TieringLimits],
         on_change: Callable[[], None],
     ) -> None:
-        """`on_change` is called when `may_write` has become true."""
+        """Prepare to track whether this cluster owns its folder in `store`. `on_change` is called
+        when this broker becomes allowed to write there."""
         self.refusal = ""
-        """This tells why the cluster is not the owner; it is empty if it is, or if that is not
-        known yet."""
+        """This tells why the cluster does not own its folder in the object store. It is empty if
+        the cluster does, or if that is not known yet."""
         self.failure = ""
-        """This is the error of the last check or renewal of the token; empty if that succeeded."""
+        """This is the error of the last attempt to check or renew the token by which the cluster
+        proves that it owns its folder in the object store; empty if that succeeded."""
         self._reactor = reactor
         self._store = store
         self._cluster = cluster
@@ -136,18 +141,22 @@ class Ownership:
         self._wakeup = Wakeup(reactor)
         self._has_begun = self._is_needed = self._is_tidying = False
         self._first: OwnerTokenSet | None = None
-        """This is the owner token that the cluster's metadata had when this broker registered."""
+        """This is the cluster's owner token (its proof that it owns its folder in the object
+        store), as the metadata had it when this broker registered."""
         self._seen: OwnerTokenSet | None = None
         self._compared_us: int | None = None
-        """This is when the last listing began that showed no other owner."""
+        """This is the start time of the last check of the object store that found no other cluster
+        owning this cluster's folder."""
         self._unopposed_us: int | None = None
-        """Since this time, no listing of the owner tokens has shown another cluster as the owner.
-        It is None before the first listing, and while another cluster is the owner."""
+        """Since this time, no check of the object store has found another cluster owning this
+        cluster's folder. It is None before the first check, and while another cluster is the
+        owner."""
         self._writes_us: int | None = None
         """Since this time, this broker has been allowed to write to the object store; None if it is
         not."""
         self._has_waited = False
-        """This is true once the wait before deletions is over, or if none was needed."""
+        """After a start, a cluster deletes no objects for some minutes, in case it is a copy of a
+        running cluster. This is true once that time is over, or if no wait was needed."""
         self._held: tuple[int, str] | None = None
         """These are the owner token's generation (which rises with each take-over) and the object
         store's URL, as of the last time that this broker saw its cluster as the owner."""
@@ -155,7 +164,8 @@ class Ownership:
 
     @property
     def has_tokens(self) -> bool:
-        """Whether the cluster's feature level allows owner tokens."""
+        """Whether the cluster's feature level lets it write owner tokens: objects that prove that
+        this cluster, and not a copy of it, owns its folder in the object store."""
         return self._cluster.image().feature_level >= OBJECT_STORE_OWNER
 
     @property
@@ -180,7 +190,8 @@ class Ownership:
         return self._has_begun and (own is None or own != self._first)
 
     def _is_established(self) -> bool:
-        """Return whether the wait before deletions, which follows a start, is over."""
+        """Return whether the minutes after a start are over in which the cluster deletes no
+        objects, in case it is a copy of a running cluster."""
         if self._writes_us is not None and not self._has_waited:
             waited_us = self._reactor.now_us() - self._writes_us
             self._has_waited = waited_us >= removal_wait_us(self._limits())
@@ -242,7 +253,8 @@ class Ownership:
             done(error)
 
     def problem(self) -> str:
-        """Return a message for the operator if this cluster is not the owner; otherwise ""."""
+        """Return a message for the operator if this cluster does not own its folder in the object
+        store; otherwise ""."""
         if not (self.refusal and self._is_needed):
             return ""
         return (
@@ -254,7 +266,8 @@ class Ownership:
     # --- comparing
 
     async def _compare(self) -> Stored:
-        """List the tokens, and note whether they show another owner. Raises ObjectStoreError."""
+        """Read the newest owner token in the object store, and record whether this cluster or
+        another one wrote it. Raises ObjectStoreError."""
         cluster = self._cluster
         for _ in range(LISTINGS_MAX):
             began_us, url = self._reactor.now_us(), cluster.url()
@@ -362,7 +375,8 @@ class Ownership:
             run(removal, self._tidied, ObjectStoreError)
 
     def _tidied(self, error: ObjectStoreError | None) -> None:
-        """End a deletion of old tokens. An error is ignored: the next renewal tries again."""
+        """Note that the deletion of outdated owner tokens from the object store has ended. An
+        error is ignored, because the deletion is repeated when the token is next renewed."""
         self._is_tidying = False
 
     async def _replace(

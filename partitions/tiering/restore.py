@@ -32,7 +32,7 @@ from partitions.tiering.surroundings import Surroundings
 from raftlog.tasks import Call, run
 
 AT_ONCE: Final = 3
-"""A partition copies this many segments at the same time."""
+"""A restore from tiered storage copies this many segments of one partition at the same time."""
 CHUNKS_PER_READ: Final = 4
 TERM: Final = 0
 """An object's key has the Raft term of the leader that uploaded it. Objects that a restore has
@@ -78,11 +78,12 @@ class TieredRestore:
         self._source = f"{replica.config.remote_log_restore_from}/{replica.partition}"
         self._segments: tuple[RemoteSegment, ...] | None = None
         self._unchecked: dict[RemoteSegment, range] = {}
-        """This maps each copied source segment to the chunks of its copy that are still to be
-        verified."""
+        """A restore copies segments within the object store, and then reads each copy back. This
+        maps each copied segment to the numbers of the copy's 1 MiB chunks that are not verified
+        yet."""
         self._damaged: dict[RemoteSegment, range] = {}
-        """This maps a source segment to the chunks in which its last copy was damaged. The source
-        is checked there before it is copied again."""
+        """This maps a segment whose last copy was damaged to the numbers of the damaged 1 MiB
+        chunks. Those chunks of the original are verified before it is copied again."""
 
     async def copy_next(self) -> list[RemoteSegment]:
         """Copy and verify the source partition's next few segments. Return the copies up to the

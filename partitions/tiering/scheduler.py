@@ -241,7 +241,8 @@ class Queues:
     def __init__(
         self, reactor: Reactor, limits: Callable[[], TieringLimits], requests: Mapping[str, int]
     ) -> None:
-        """`requests` counts the whole broker's requests to the object store, by kind."""
+        """Create a scheduler for each kind of tiered storage job. `requests` counts the whole
+        broker's requests to the object store, by kind."""
         self.counters = Counters()
         self.requests = requests
         self.limits = limits
@@ -260,7 +261,8 @@ class Queues:
         self._has_warned = False
 
     async def remove(self, store: ObjectStore, keys: Sequence[str]) -> None:
-        """Remove the objects of one page of a listing, and count that. Raises ObjectStoreError."""
+        """Delete the objects `keys` with one request, and update the metrics. Raises
+        ObjectStoreError."""
         if not keys:
             return
         self.counters.delete_requests += 1
@@ -292,6 +294,6 @@ class Queues:
 
 
 def grace_us(limits: TieringLimits) -> int:
-    """Return the time after which a failed request is no longer expected to take effect. It is
-    longer than the timeout of a copy."""
+    """Return the time after which a failed request to the object store is no longer expected to
+    take effect. It exceeds even the long timeout of a request to copy an object."""
     return 30 * max(limits.interval_us, limits.request_us)

@@ -46,8 +46,8 @@ least this many bytes against the rate limit."""
 
 
 class RemoteScrub:
-    """Checks one partition's objects for its leader, with two jobs: the audit compares their sizes,
-    and the scrub their checksums."""
+    """Looks for missing and damaged objects of one partition, on its leader. One periodic job (the
+    audit) verifies the objects' sizes, and another (the scrub) their checksums."""
 
     def __init__(
         self,

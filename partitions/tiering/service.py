@@ -56,7 +56,8 @@ class Tiering:
         self._manager = manager
         self._cluster = cluster
         self._looks = 0
-        """This counts the running `look` and the calls that have arrived during it."""
+        """This is 0 while no check of all tiered replicas (`look`) is running. Otherwise it is 1
+        plus the number of checks that were requested meanwhile."""
 
     def look(self) -> None:
         """Check all tiered replicas, and schedule the jobs that are due. Any number of calls during

@@ -23,8 +23,8 @@ class Compactable(NamedTuple):
     oldest_ms: int
     """This is the earliest first timestamp of a dirty segment; -1 if there is none."""
     is_blocked: bool = False
-    """This is true if the next segment is committed, but has records that are too young to compact
-    or that are not below the last stable offset."""
+    """This is true if the oldest segment that the compaction leaves out is committed, but has
+    records that are too young to compact or that are not below the last stable offset."""
 
 
 @only_reads

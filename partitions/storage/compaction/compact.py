@@ -38,10 +38,11 @@ from raftlog.seams import FileSystem
 def compact(
     fs: FileSystem, job: CompactionJob, sleep: Callable[[float], object]
 ) -> CompactionResult:
-    """Write the new files, which are durable when this returns.
+    """Carry out the compaction `job`: write new files with the latest value of each key, which are
+    durable when this returns.
 
-    `sleep` limits the rate. Raises CorruptLog if a source has changed since it was written, and
-    OSError, for example on a full disk: then there are no new files.
+    `sleep` is called to throttle the I/O. Raises CorruptLog if an input file has changed since it
+    was written, and OSError, for example on a full disk: then there are no new files.
     """
     rounds = _Rounds(fs, job, sleep)
     try:
@@ -67,13 +68,14 @@ def attempt(
 
 
 class _Rounds:
-    """Runs the rounds of one compaction. Each round reads the files that the round before wrote."""
+    """Runs one compaction. If the keys do not all fit in memory, that takes several rounds, each of
+    which reads the files that the round before wrote."""
 
     def __init__(
         self, fs: FileSystem, job: CompactionJob, sleep: Callable[[float], object]
     ) -> None:
         self.result: CompactionResult | None = None
-        """This stays None until the last round has finished."""
+        """This is the compaction's outcome; None until it has finished."""
         self._fs = PartitionFileSystem(fs)
         self._job = job
         self._sources, self._dirty_from = job.sources, job.dirty_from
@@ -148,6 +150,6 @@ class _Rounds:
         return read, kept, rules.unreadable
 
     def discard(self) -> None:
-        """Remove all new files."""
+        """Delete all files that this compaction has written."""
         for writer in self._writers:
             writer.discard()

@@ -137,8 +137,8 @@ class CompactedFile(BatchFile):
 def open_compacted(
     files: FileCache, directory: str, segments: Iterable[CompactedSegment]
 ) -> list[CompactedFile]:
-    """Open the compacted files that a manifest lists. Raises CorruptLog if one is missing, or has
-    another size."""
+    """Open the compacted files `segments`, which a log's `log.snapshot` lists. Raises CorruptLog if
+    one is missing, or has another size."""
     found = [CompactedFile(files, directory, segment) for segment in segments]
     for each in found:
         size = each.unchecked_bytes = each.file.size()

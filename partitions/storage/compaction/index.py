@@ -42,7 +42,8 @@ class FileIndex(NamedTuple):
         return len(self.points) * POINT_BYTES + 1000
 
     def checksum(self, number: int) -> int:
-        """Return the checksum of the batch headers between points `number` - 1 and `number`."""
+        """Return the checksum of the compacted file's batch headers between the index entries
+        `number` - 1 and `number`."""
         points = self.points
         return points.point(number).index if number < len(points) else self.last_checksum
 

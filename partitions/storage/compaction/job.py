@@ -73,8 +73,8 @@ class CompactionResult(NamedTuple):
     records_read: int
     records_kept: int
     unreadable_batches: int = 0
-    """This counts the batches that could not be decoded, and were kept unchanged. Clients sent them
-    before the topic was compacted."""
+    """This counts the batches that could not be decoded, and were kept unchanged. They date from
+    before compaction was enabled for the topic."""
 
 
 class CompactionFailure(NamedTuple):

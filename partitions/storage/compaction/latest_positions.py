@@ -32,11 +32,13 @@ class LatestPositions:
         self._start = start
         self._positions: dict[bytes | None, int] = {None: _NEVER}
         self._unreadable: list[int] = []
-        """These are the positions of unreadable batches, which are kept and contribute no keys."""
+        """These are the base offsets of the batches that could not be decoded. Compaction keeps
+        those, and does not know their keys."""
         self._key_bytes = 0
         self._sorted = array("q")
         self.get = self._positions.get
-        """This looks up a key's last position. Records without a key always count as superseded."""
+        """This looks up where the latest record with a key is: its batch's base offset plus its
+        number in the batch. Records without a key always count as superseded."""
 
     def read(self, batches: Iterable[tuple[BatchHeader, Buffer]], bytes_max: int) -> bool:
         """Add the keys of these batches. Return False if they need more than `bytes_max` of memory;

@@ -59,13 +59,14 @@ _RESULT = Tagged(
 
 
 def encode_job(job: CompactionJob) -> bytes:
-    """Encode a job as a frame. Raises SchemaError if it has too many sources or aborted
-    transactions."""
+    """Encode a compaction request as a message with a length prefix. Raises SchemaError if it has
+    too many input files or aborted transactions."""
     return _frame(cbor2.dumps(_JOB.pack(job)))
 
 
 def decode_job(data: bytes) -> CompactionJob:
-    """Decode a job from a frame whose length prefix was removed. Raises ValueError."""
+    """Decode a compaction request from a message whose length prefix was removed. Raises
+    ValueError."""
     job: CompactionJob = _JOB.unpack(decode_plain(data, items_max=_ITEMS_MAX, depth_max=4))
     return job
 

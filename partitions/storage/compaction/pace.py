@@ -29,7 +29,8 @@ class CompactionPace:
         self._sleep = sleep
 
     def read(self, size: int) -> None:
-        """Count `size` bytes that were just read, and sleep for their share of the rate."""
+        """Count `size` bytes that were just read, and sleep as long as they would take at the
+        compaction's allowed rate."""
         self.bytes_read += size
         self._sleep(size / self._bytes_per_second)
 

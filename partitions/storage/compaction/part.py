@@ -55,7 +55,7 @@ class CompactedPart:
 
     @property
     def segments(self) -> tuple[CompactedSegment, ...]:
-        """The descriptions of the compacted files, as the manifest lists them."""
+        """The descriptions of the compacted files, as the log's `log.snapshot` file lists them."""
         return tuple([each.segment for each in self.files])
 
     @property

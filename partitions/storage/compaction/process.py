@@ -36,7 +36,8 @@ the write-ahead log's syncs may have to wait for writes of this process."""
 
 
 def main(arguments: list[str]) -> None:
-    """Run until standard input ends."""
+    """Read compaction requests from standard input, run them, and write their results to standard
+    output, until the input ends."""
     os.nice(LOWEST_PRIORITY)
     system.die_first()
     for sent_to_all in (signal.SIGINT, signal.SIGTERM):  # by terminals, and by systemd

@@ -1,7 +1,8 @@
-"""The snapshot as a follower receives it: the manifest, then the content of the compacted files.
+"""Sends a partition's snapshot to a follower: first its manifest (the contents of `log.snapshot`),
+then the compacted files.
 
-Its bytes must not change while a follower receives it, so that it refers to the manifest and the
-files as they were when it began. Every batch is checked before it is sent: a follower must not go
+The bytes must not change while a follower receives them, so the manifest and the files are those
+from when the transfer began. Every batch is checked before it is sent: a follower must not go
 offline because of a leader's bad disk.
 """
 
@@ -31,7 +32,8 @@ class SnapshotStream:
         """These files must not be deleted while the stream is in use."""
         self._manifest = manifest
         self._starts = [0, *accumulate(map(len, manifest))]
-        """These are the positions at which each part of the manifest begins, and where the last
+        """The snapshot begins with the contents of `log.snapshot`, which are held in several
+        buffers. These are the byte positions at which each buffer begins, and where the last
         ends."""
         self._files = [each for each in files if each.size]
         self._epochs = epochs

@@ -126,13 +126,15 @@ class PartitionLog:
         """For a delay topic, this returns the size of its index of delayed records. If it is set,
         that index and the control entries count towards the log's size."""
         self._rolled_ms = 0
-        """This is the time at which `roll_after` last rolled a segment."""
+        """This is when the active segment was last rolled for its age without an append
+        (`roll_after`)."""
         self._adopt(loaded, 0)
 
     def _adopt(self, loaded: Loaded, generation: int) -> None:
         self.superseded = loaded.superseded
-        """This is true if a snapshot has replaced the log since the checkpoint that `open` got. The
-        write-ahead log's records of this group from before that snapshot must be ignored."""
+        """This is true if a leader's snapshot has replaced the log since the checkpoint from which
+        it was opened. The write-ahead log's records of this Raft group from before that snapshot
+        must be ignored."""
         self.birth = loaded.birth
         """This identifies the log's files: it is the Raft (index, term) at which the log was
         created, or last replaced by a snapshot."""
@@ -152,8 +154,8 @@ class PartitionLog:
         self._receiver: SnapshotReceiver | None = None
         """This receives a leader's snapshot until it is installed."""
         self._aborted: tuple[int, int, list[AbortedTransaction]] | None = None
-        """An `aborted_between` that WouldBlock has interrupted keeps its arguments and results
-        here."""
+        """If a search for aborted transactions (`aborted_between`) had to wait for the disk, this
+        keeps its range of offsets and its results so far, so that its retry can continue."""
         self._garbage: list[Segment] = []
         self._leaving: list[Source] = []
         """These segments have left the log, and pending sync jobs will delete them. Until such a
@@ -186,7 +188,8 @@ class PartitionLog:
         ]
 
     def _summarize(self) -> None:
-        """Recompute the totals that spare each request a walk through all segments."""
+        """Recompute the log's cached totals over its segments, so that requests need not iterate
+        over all segments."""
         sealed = self._segments[:-1]
         self._sealed_bytes = sum([segment.size for segment in sealed])
         self._with_aborted = [segment for segment in sealed if segment.tables.has_aborted]
@@ -717,7 +720,8 @@ class PartitionLog:
     # --- truncations
 
     def prepare_truncate(self, first: int) -> None:
-        """Read what `truncate(first)` needs, so that it finds it in memory."""
+        """Read from the disk what a truncation at Raft index `first` needs, so that `truncate`
+        finds it in memory."""
         if self._meta.position.index < first <= self._segments[-1].last_index:
             active = self._segment_of(max(first - 1, self._segments[0].first_index))
             file_position = active.plan_cut(first).end
@@ -954,8 +958,8 @@ class PartitionLog:
     # --- snapshots
 
     def manifest(self) -> bytes:
-        """Return the encoded snapshot at `snapshot().position`; `snapshot_manifest` has the
-        format."""
+        """Return the encoded description of the log before its first segment, in the format of
+        `log.snapshot`; see `snapshot_manifest`."""
         return b"".join(self._manifest_parts())
 
     def _manifest_parts(self) -> list[bytes]:
@@ -1016,7 +1020,8 @@ class PartitionLog:
         self.compacted.stream = None
 
     def receive_snapshot(self, meta: SnapshotMeta) -> SnapshotReceiver:
-        """Receive a leader's snapshot; its `install` replaces this log, in place."""
+        """Return an object that receives the bytes of a leader's snapshot. Its `install` method
+        then replaces the contents of this log."""
         self._receive_no_more()
         self._receiver = SnapshotReceiver(self.sync, self.compacted, meta, self._installed)
         return self._receiver
@@ -1062,7 +1067,8 @@ class PartitionLog:
         return FileEnd(file, first_index, active.size)
 
     def close(self) -> None:
-        """Close the files without syncing them. The directory may be removed after running jobs."""
+        """Close the log's files without syncing them. Its directory may be removed once its running
+        sync jobs have finished."""
         self.sync.close()
         self._receive_no_more()
         for segment in [*self._garbage, *self._segments]:

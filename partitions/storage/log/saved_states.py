@@ -1,13 +1,13 @@
-"""Rebuilds the producers and open transactions of a running log as of an earlier offset.
+"""Rebuilds the state of a running log's idempotent producers and open transactions as of an earlier
+offset.
 
-A truncation needs them at the log's new end, and a manifest (`log.snapshot`) at the start of the
-first segment. They follow from the nearest saved table and the batches after it, which may fill
-many segments. So the scan reads on the background thread, in steps, through file descriptors of its
-own.
+A truncation needs that state at the log's new end, and the file `log.snapshot` at the start of the
+first segment. It follows from the nearest saved state and the batches after it, which may fill many
+segments. So those are read on the background thread, in steps, through separate file descriptors.
 
-The result goes to the manifest and to followers, and outlives its batches. So the scan checks the
-CRC of each batch, which covers the producer's id, epoch and sequence, and raises CorruptLog like
-any other read.
+The result goes to `log.snapshot` and to followers, and outlives its batches. So the CRC of each
+batch is checked, which covers the producer's id, epoch and sequence, and damage raises CorruptLog
+as in any other read.
 """
 
 from __future__ import annotations
@@ -101,8 +101,9 @@ class StatesScan:
         self._states = LogStates(config)
         self._found: tuple[StatesSnapshot | None, tuple[LogPosition, StatesSnapshot] | None] | None
         self._found = None
-        """These are the two saved states of the producers from which the scan can start: the result
-        of `_nearest`, and the contents of `log.producers`. It is None until they were read."""
+        """These are the two saved states of the producers from which a rebuild can start: the
+        nearest one in a `.producers` file or `log.snapshot`, and the one in `log.producers`. It is
+        None until they were read."""
         self._next: FilePosition | None = None
         """This is the position of the next batch to read; None until the scan has chosen the saved
         state of the producers from which it starts."""
@@ -112,7 +113,7 @@ class StatesScan:
         self._error: CorruptLog | None = None
 
     def run(self) -> FoundStates:
-        """Do the whole scan in one blocking call, on any thread."""
+        """Rebuild the producers' state in one blocking call, on any thread, and return it."""
         self._start(self._nearest(), None)
         while self.result is None:
             self._step()
@@ -121,9 +122,9 @@ class StatesScan:
     def get(
         self, reactor: Reactor, locate: Callable[[LogPosition], FilePosition | None]
     ) -> FoundStates:
-        """Return the result, or raise WouldBlock, whose wait runs the scan's next step on the
-        background thread. `locate` returns where an entry ends in its segment, or None if the log
-        does not have that entry."""
+        """Return the rebuilt state of the producers. If it is not complete, raise WouldBlock;
+        waiting on that exception does more of the work on the background thread. `locate` returns
+        where a Raft entry ends in its segment, or None if the log does not have that entry."""
         if self._error is not None:
             raise self._error
         if self.result is not None:
@@ -216,8 +217,8 @@ class StatesScan:
             self._next = FilePosition(0, source.end_offset)
 
     def _finish(self) -> None:
-        """Complete the scan and set `result`. First expire the producers as the CONTROL entries of
-        the dropped segments demand, which are all committed."""
+        """Complete the rebuild of the producers' state, and set `result`. Segments that have left
+        the log may have had committed entries that expire producers, so those are applied first."""
         for entry in self._controls:
             self._states.other_appended(entry)
         if self._controls:
@@ -226,8 +227,8 @@ class StatesScan:
         self.result = FoundStates(states, encode_producers(states.producers))
 
     def _read(self, file: File, path: str, file_position: FilePosition, end: int) -> None:
-        """Read READ_BYTES once, and apply the batches below offset `end` whose headers are
-        there."""
+        """Read READ_BYTES of a segment at `file_position`, and update the producers' state with the
+        batches below offset `end` whose headers are in those bytes."""
         data, at, offset = file.pread(READ_BYTES, file_position.position), 0, file_position.offset
         if len(data) < HEADER_BYTES:
             raise _corrupt(path, file_position.position, offset)

@@ -27,7 +27,8 @@ from partitions.storage.syncing import SyncState
 from raftlog.thresholds import threshold
 
 SMALL_TABLE = threshold(64, tiny=(0, 1))
-"""A table of up to this many producers is encoded on the event loop, in half a millisecond."""
+"""The state of up to this many idempotent producers is encoded on the event loop, which takes half
+a millisecond. That of more is encoded on a storage thread."""
 BATCHES_PER_PRODUCER = 2
 """The state of many producers is only saved once that spares a restart the reading of this many
 batch headers per producer. Reading a header takes about as long as encoding a producer."""
@@ -41,19 +42,21 @@ skipped."""
 
 
 def replay_cost(entries: int, size: int) -> int:
-    """Estimate the cost of updating the table of producers from `entries` log entries with `size`
-    bytes in all. The unit is the time to read one batch header."""
+    """Estimate how long a restart takes to rebuild the producers' state from `entries` log entries
+    with `size` bytes in all. The unit is the time to read one batch header."""
     return entries + size // BYTES_PER_BATCH
 
 
 def is_worth_saving(producers: int, cost: int) -> bool:
-    """Return whether to save a table of so many producers, if that spares the next start a replay
-    of this `cost` (see `replay_cost`). A small table is always worth saving."""
+    """Return whether to save the state of so many idempotent `producers` to a file. `cost` is the
+    work that this spares the next restart, counted in batch headers to read. The state of a few is
+    always saved."""
     return producers <= SMALL_TABLE or cost >= BATCHES_PER_PRODUCER * producers
 
 
 class SegmentProducers:
-    """Saves the table of producers at the start of some of one log's segments."""
+    """Saves the state of a log's idempotent producers as of the start of some of its segments, in
+    `.producers` files."""
 
     __slots__ = ("_samples", "_unsaved_cost", "_waiting")
 
@@ -62,9 +65,10 @@ class SegmentProducers:
         restart would have to read to rebuild the producers' state."""
         self._unsaved_cost = sum(map(_cost_of, unsaved))
         self._samples: tuple[ClockSample, ...] | None = ()
-        """These are the samples of the leader's clock, by which producers expire, in the last
-        `.producers` file that was written or queued since the log was opened. A change makes the
-        next segment get such a file, and so does None."""
+        """The leader writes its time to the log now and then, so that replicas can expire idle
+        producers. These are the times in the last `.producers` file that was written or queued
+        since the log was opened. If they have changed, or this is None, the next segment gets such
+        a file."""
         self._waiting: list[tuple[Segment, StatesSnapshot]] = []
 
     def rolled(self, old: Segment, new: Segment, states: LogStates, sync: SyncState) -> None:

@@ -19,10 +19,11 @@ limit for one iteration of the event loop."""
 
 
 class ReadBudget:
-    """Limits the bytes that a broker reads before its event loop does other work.
+    """Limits the bytes that a broker reads in one iteration of its event loop, and postpones
+    further reads.
 
-    Postponed reads resume from a timer, because deferred calls would run before the sockets are
-    served. If no read is postponed, the budget is simply renewed at the end of the pass.
+    Postponed reads resume from a timer, because `call_soon` would run them before the sockets are
+    served. If no read is postponed, the count of bytes is simply reset at the end of the iteration.
     """
 
     __slots__ = ("_is_due", "_queues", "_reactor", "spent")

@@ -20,8 +20,8 @@ STREAMS_MAX = threshold(8192, tiny=(2,))
 them counts as sequential."""
 SAMPLE_CHUNKS = threshold(16, tiny=(1,))
 SAMPLES_MAX = threshold(1024, tiny=(2,))
-"""To detect data that is read twice, every SAMPLE_CHUNKS-th chunk is remembered, up to this
-many."""
+"""To detect file data that is read from the disk twice, the buffer remembers every SAMPLE_CHUNKS-th
+chunk (a fixed-size part of a file) that was read, up to this many."""
 
 
 class ReadBlock(AwaitedRange):
@@ -88,8 +88,8 @@ class ReadBuffer(Eviction[ReadBlock]):
         return block
 
     def finish(self, block: ReadBlock, size: int, *, was_cold: bool) -> None:
-        """Account for a block whose read has ended with `size` bytes, or with an error. `was_cold`
-        means that it was not in the page cache."""
+        """Account for a disk read (`block`) that has ended with `size` bytes, or with an error.
+        `was_cold` means that the bytes were not in the page cache."""
         self.size += size - block.size
         block.size = size
         self._unread[block] = None
@@ -117,7 +117,8 @@ class ReadBuffer(Eviction[ReadBlock]):
         return found
 
     def finished(self) -> Iterator[ReadBlock]:
-        """Iterate over the finished blocks. The caller may remove blocks meanwhile."""
+        """Iterate over the buffered disk reads that have finished. The caller may remove some
+        meanwhile."""
         return iter([*self._spent, *self._unread])
 
     def remove(self, block: ReadBlock) -> None:

@@ -26,8 +26,8 @@ from raftlog.seams import File, FileSystem, Reactor
 log = get_logger()
 
 RUN_CHUNKS = 4
-"""This many chunks in a row count as a sequential read: the pool then reads ahead, and keeps the
-data out of the page cache."""
+"""Once this many consecutive chunks (64 KiB each by default) of a file were read, the access counts
+as sequential. The pool then reads ahead, and keeps the data out of the page cache."""
 AHEAD_CHUNKS_MIN, AHEAD_CHUNKS_MAX = 8, 64
 THREADS_MAX = 64
 QUEUED_MAX = 20_000
@@ -35,11 +35,14 @@ HELD_BYTES_MAX = 256 * 1024 * 1024
 """While a read operation waits for more data, at most this many bytes that it has already read are
 kept from eviction. That is more than the largest batch."""
 IDLE_US = 10_000_000
-"""A block that is not used for this time is freed."""
+"""Data that was read from the disk into the pool's buffer is freed if nobody uses it for this
+time."""
 
 
 class ReadLimits(NamedTuple):
-    """The read pool's number of threads, size of buffer, timeout of a wait, and unit of reads."""
+    """The settings of the threads that read from the disk for the event loop: their number, the
+    size of their buffer, how long an operation may wait for them, and the unit in which they
+    read."""
 
     threads: int = 8
     buffer_bytes: int = 64 * 1024 * 1024
@@ -53,7 +56,8 @@ class ReadCounters:
     """The read pool's totals since the broker started, for the metrics."""
 
     reads: int = 0
-    """This counts the disk reads that an operation has requested, unlike `reads_ahead`."""
+    """This counts the disk reads that were needed to serve a request. Prefetches are counted in
+    `reads_ahead` instead."""
     reads_ahead: int = 0
     read_bytes: int = 0
     failures: int = 0
@@ -61,7 +65,7 @@ class ReadCounters:
 
 
 class _Job:
-    """Reads a block on a thread."""
+    """Reads one range of a file from the disk, when a worker thread calls it."""
 
     __slots__ = ("_before", "_fs", "_once", "_place", "data", "was_cold")
 
@@ -107,7 +111,8 @@ class ReadPool:
         self._reactor = reactor
         self._chunk_bytes = self.limits.chunk_bytes
         self._queues: tuple[dict[ReadBlock, None], dict[ReadBlock, None]] = {}, {}
-        """Pending reads wait in two queues: one for clients, and one with priority."""
+        """Pending disk reads wait in two queues. The first has clients' new reads. The second has
+        urgent reads, and those of operations that already hold data in the buffer."""
         self._urgent_is_next = True
         self._waits = Waits(
             reactor,
@@ -127,8 +132,8 @@ class ReadPool:
 
     @property
     def is_crowded(self) -> bool:
-        """Whether a further read would wait long. A client then gets only one disk read at a
-        time."""
+        """Whether at least as many disk reads are queued as there are threads, so that a further
+        one would wait long. A client then gets only one disk read at a time."""
         return self.queued >= self.limits.threads
 
     # --- reading

@@ -17,13 +17,15 @@ from raftlog.errors import ReadDone, ReadFailed
 from raftlog.seams import Reactor
 
 FAILURE_US = 100_000
-"""A failure is reported after this time, so that nobody repeats a read in a tight loop."""
+"""A failed read is reported to its caller only after this delay, so that nobody retries it in a
+tight loop."""
 SWEEP_US = 250_000
 """At this interval, a reader times out overdue waits and frees unused data."""
 
 
 class AwaitedRange:
-    """A range of bytes that operations wait for: a block of a file, or a piece of an object."""
+    """A range of bytes that read operations wait for, while it is fetched from a local file or from
+    the object store."""
 
     __slots__ = ("asked_us", "holders", "waits", "waking")
 
@@ -46,12 +48,14 @@ class AwaitedRange:
 
     @property
     def memory_bytes(self) -> int:
-        """The bytes that the range counts against its reader's memory limit."""
+        """The memory that this range of bytes counts against the limit of the cache that holds
+        it."""
         raise NotImplementedError
 
 
 class ReadWait:
-    """One operation's wait for a range of bytes, with the ranges that it protects from eviction."""
+    """Describes a read operation that is waiting for the bytes `awaited`. The cached ranges `held`,
+    which its retry needs too, are not evicted meanwhile."""
 
     __slots__ = ("awaited", "callback", "held", "until_us")
 
@@ -113,7 +117,8 @@ class Waits:
         return wait
 
     def cancel(self, wait: ReadWait) -> None:
-        """Forget a wait, unless it has ended."""
+        """Stop a read operation's wait for data, so that its callback is not called. Do nothing if
+        the wait has ended."""
         if wait in self._waits:
             del self._waits[wait], wait.awaited.waits[wait]
             for each in wait.held:
@@ -162,8 +167,8 @@ class Waits:
         self._on_release()
 
     def _sweep(self) -> None:
-        """Fail the waits that have timed out. Their reads continue, for the client's next
-        attempt."""
+        """Fail the read operations that have waited too long for data. The data is still fetched,
+        so that the client's next attempt may find it."""
         self._is_sweep_due, now_us = False, self._reactor.now_us()
         late_ms = self._timeout_us() // 1000
         while self._waits and (wait := next(iter(self._waits))).until_us <= now_us:
@@ -176,12 +181,12 @@ A = TypeVar("A", bound=AwaitedRange)
 
 
 class Eviction(Generic[A]):
-    """Keeps a reader's data within a limit of bytes. Data that was read to its end is evicted
-    first."""
+    """The base class of the caches for reads from the disk and from the object store. It evicts
+    data to stay within a limit of bytes, first what consumers have read to its end."""
 
     def __init__(self) -> None:
         self.size = 0
-        """This counts the bytes that are being read, or have arrived."""
+        """This counts the bytes in the cache, including those that are still being fetched."""
         self._unread: OrderedDict[A, None] = OrderedDict()
         self._spent: OrderedDict[A, None] = OrderedDict()
         """Cached data is in `_spent` once a consumer has read it to its end, and is then evicted

@@ -15,7 +15,8 @@ from partitions.storage.remote.index import CHUNK_BYTES, RemoteIndex
 from partitions.storage.remote.segments import RemoteSegment
 
 INDEX = -1
-"""This chunk number stands for a segment's index object."""
+"""The cache identifies data by (remote segment, chunk number). This chunk number stands for the
+segment's index, instead of a chunk of its batches."""
 PIECE_BYTES = 1024
 """Each cached chunk or index of a remote segment counts this many bytes of overhead against the
 cache's limit, in addition to its content."""
@@ -48,8 +49,8 @@ class CachedPiece(AwaitedRange):
         self.index: RemoteIndex | None = None
         self.failure = ""
         self.is_checked = False
-        """This is true once the chunk's checksum was verified. A chunk may arrive before its
-        index."""
+        """This is true once the chunk's checksum was verified. That may have to wait for the
+        segment's index, which has the checksums and may be downloaded later."""
         self.run = 0
         """This counts the chunks directly before this one that were read in sequence."""
 

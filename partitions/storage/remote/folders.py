@@ -13,8 +13,8 @@ from hashlib import sha256
 KEEP = "keep-"
 _PLAIN = re.compile(r"[A-Za-z0-9_+-][A-Za-z0-9._+-]{0,99}")
 OWNER_FOLDER = "owner"
-"""This folder, beside those of a cluster's topics, has the tokens that say which cluster owns
-them."""
+"""This folder of the object store has the tokens (small objects) by which a cluster proves that it
+owns its topics' folders, which lie beside it."""
 
 
 def cluster_prefix(cluster_id: str) -> str:
@@ -53,6 +53,6 @@ def keep_key(prefix: str) -> str:
 
 
 def marker_key(cluster_id: str) -> str:
-    """Return the key of the object which records that a check has shown that all brokers of the
-    cluster reach the same object store."""
+    """Return the key of a cluster's marker object. It is written once all brokers were verified to
+    reach the same object store."""
     return f"{cluster_prefix(cluster_id)}/cluster"

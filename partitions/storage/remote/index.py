@@ -24,8 +24,9 @@ CHUNK_BYTES = 1024 * 1024
 """A remote segment's batches are requested, checked and cached in chunks of this size."""
 _MAGIC = b"QRemx\x00\x00\x01"
 _HEAD = Struct("<8sQQIIII")
-"""An index begins with magic and version; the segment's base, end and size; and the numbers of
-points, epochs and aborted transactions."""
+"""This is the header of a remote segment's index. It has magic bytes and a version; the segment's
+base offset, end offset and size; and how many sparse index entries, leader epochs and aborted
+transactions follow."""
 _CRC = Struct("<I")
 _EPOCH = Struct("<iQ")
 _ABORTED = Struct("<qQQQ")
@@ -52,7 +53,8 @@ def encode_index(
 
 
 def chunks_of(size: int) -> int:
-    """Return how many chunks `size` bytes take, rounded up."""
+    """Return how many chunks (the 1 MiB units in which remote segments are downloaded) `size` bytes
+    take, rounded up."""
     return -(-size // CHUNK_BYTES)
 
 

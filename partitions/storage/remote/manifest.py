@@ -61,7 +61,9 @@ _TERM_SHIFT: Final = 32
 _CONTESTED: Final = 1 << 31
 _HEAD = re.compile(rf"{HEADS}([0-9]{{10}})-([0-9]{{20}})")
 _PAGE = CborTable({"follows": BOOL, "rows": Bytes(PAGE_BYTES_MAX)})
-"""If `follows` is set, a page's first row repeats the last row of the page before."""
+"""This is the CBOR schema of an object that lists a part of a partition's remote segments, encoded
+in `rows`. If `follows` is set, the first of them repeats the last segment of the preceding object,
+which links the two."""
 _SUMMARY = CborTable(
     {
         "topic": Text(249, low=1),
@@ -104,8 +106,9 @@ class RemoteManifest(NamedTuple):
 
 
 class ManifestPage(NamedTuple):
-    """A part of a manifest's list of segments. `previous` is the segment before them, after which
-    the preceding page is named."""
+    """A part of a manifest's list of remote segments, which is stored in one object. `previous` is
+    the segment just before `segments`; the key of the object with the preceding part is derived
+    from it."""
 
     previous: RemoteSegment | None
     segments: tuple[RemoteSegment, ...]
@@ -132,7 +135,8 @@ def is_contested(head: Head) -> bool:
 
 
 def page_key(last: RemoteSegment) -> str:
-    """Return the key of the manifest page that ends with the segment `last`."""
+    """Return the key of the object that lists a part of a partition's remote segments, ending with
+    the segment `last`."""
     return f"{last.stem}.list"
 
 
@@ -157,7 +161,8 @@ class ManifestWriter:
         self._prefix = prefix
         self._page_segments = page_segments or PAGE_SEGMENTS
         self._paged: RemoteSegment | None = None
-        """Stored pages cover the segments up to and including this one."""
+        """A manifest lists older segments in separate objects, which are written only once. Those
+        objects cover the segments up to and including this one."""
         self._has_looked = False
 
     def is_below(self, head: Head | None) -> bool:
@@ -245,8 +250,9 @@ async def _whole(store: ObjectStore, prefix: str) -> RemoteManifest:
 
 
 async def newest_head(store: ObjectStore, prefix: str) -> tuple[RemoteManifest, ManifestPage]:
-    """Read the root object of the newest manifest in a partition's folder, and decode it as
-    `decode_head` does. Raises ObjectStoreError."""
+    """Read the newest manifest in a partition's folder, without the separate objects that list its
+    older segments. Return it with no segments, and beside it the newest segments. Raises
+    ObjectStoreError."""
     for _ in range(ATTEMPTS_MAX):
         newest, keys, more = "", [f"{prefix}/{HEADS}"], True
         while more:

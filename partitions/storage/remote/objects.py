@@ -59,8 +59,8 @@ class SegmentUpload(NamedTuple):
 
 
 class Packer:
-    """Reads and checks a segment's batches for one attempt to upload them, and builds their index
-    meanwhile. It is the `Content` of the data object."""
+    """Reads and verifies a segment's batches for one attempt to upload them, and builds their index
+    meanwhile. `ObjectStore.put` reads the bytes to upload from it."""
 
     def __init__(
         self, fs: FileSystem, upload: SegmentUpload, prefix: str, term: int, serial: int

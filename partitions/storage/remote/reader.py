@@ -108,10 +108,10 @@ class RemoteWouldBlock(WouldBlock):
         self._wait: ReadWait | None = None
 
     def wait(self, callback: ReadDone, *, urgent: bool = False) -> None:
-        """Call `callback` when the read should be retried.
+        """Call `callback` when the read that raised this exception should be retried.
 
-        Callers keep this error to cancel the wait, so it drops its traceback, whose frames hold a
-        view of the connection's buffer.
+        Callers keep the exception so that they can cancel the callback. Its traceback is therefore
+        dropped, because those frames hold a view of the client connection's buffer.
         """
         self.__traceback__ = None
         if self.awaits_turn:
@@ -121,7 +121,8 @@ class RemoteWouldBlock(WouldBlock):
             self._wait = self._reader.wait(self.wanted, self.held, callback)
 
     def cancel(self) -> None:
-        """Cancel the wait's callback. The requests to the object store continue."""
+        """Cancel the callback that was passed to `wait`. The requests to the object store
+        continue."""
         if self._wait is not None:
             self._reader.cancel(self._wait)
         elif self._callback is not None:
@@ -321,7 +322,8 @@ class RemoteReader:
         return piece
 
     def cancel(self, wait: ReadWait) -> None:
-        """Forget a wait, unless it has ended."""
+        """Stop a read operation's wait for the object store, so that its callback is not called. Do
+        nothing if the wait has ended."""
         self._waits.cancel(wait)
 
     def _wait_failed(self, text: str) -> None:

@@ -21,14 +21,14 @@ from partitions.storage.states.transactions import AbortedTransaction
 from raftlog.types import Buffer
 
 RESTORED_EPOCH = 0
-"""Consumers get restored batches with this leader epoch, which no Raft term has. The epochs of
-their former cluster may be above the current term, and consumers ignore metadata with a lower epoch
-than they have seen."""
+"""Consumers get batches that were restored from tiered storage with this leader epoch, which no
+Raft term has. The batches' original epochs may be above the current term, and consumers ignore
+metadata with a lower epoch than they have seen."""
 
 
 class RemoteFile(BatchFile):
-    """Presents a remote segment as a file, for one attempt of one operation. Its reads raise
-    WouldBlock if the data is not cached."""
+    """Presents a remote segment like a local segment file. A new instance is made for each attempt
+    to serve a read. Its methods raise WouldBlock if the data is not downloaded yet."""
 
     __slots__ = ("read_to", "segment", "used", "_reader")
 
@@ -66,8 +66,9 @@ class RemoteFile(BatchFile):
         return data
 
     def corrupt(self, position: int, text: str) -> Exception:
-        """Return a retriable error instead of CorruptLog: all replicas share the damaged object, so
-        this one must not go offline."""
+        """Return the error to raise for damage at byte `position` of a remote segment. It is
+        retriable, unlike CorruptLog: all replicas share the damaged object, so taking this replica
+        offline would not help."""
         return self._reader.refusal(f"the object {self.log_path} at byte {position}: {text}")
 
 
@@ -121,8 +122,8 @@ class RemotePart:
         return found, file.end_offset
 
     def aborted_transactions(self, offset: int, batches: Buffer) -> list[AbortedTransaction]:
-        """Return the aborted transactions with records in `batches`, which were just read at
-        `offset`. One index is enough: it lists all that have records in its segment."""
+        """Return the aborted transactions with records in `batches`, which were just read from one
+        remote segment at `offset`. That segment's index lists all of them."""
         end = end_of(batches)
         return list(self._file(self._check_named(end - 1)).index.aborted(offset, end))
 

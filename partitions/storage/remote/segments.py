@@ -1,9 +1,11 @@
-"""Remote segments: their description, the keys of their objects, and a partition's list of them.
+"""Describes remote segments (those in the object store), the keys of their objects, and a
+partition's list of them.
 
-The list is packed into pages, which are the same bytes in memory, in an entry, in `log.snapshot`
-and in the bucket. A page: 8 bytes of magic and version, CRC32C of the rest, `_HEAD`, the prefix of
-the keys, and `_ROW` for each segment; little-endian. Its head sums up its rows, so that neither a
-start nor a search has to decode more than one page.
+That list is encoded in *pages* of up to 512 segments, which are the same bytes in memory, in a log
+entry, in `log.snapshot` and in the object store. A page has 8 bytes of magic and version, the
+CRC32C of the rest, a header, the prefix of the keys, and one fixed-size row for each segment;
+little-endian. The header has totals over all rows, so that neither a broker's start nor a search
+has to decode more than one page.
 """
 
 from __future__ import annotations
@@ -31,8 +33,9 @@ _KEY = re.compile(r"(.+)/(\d{20})-(\d{20})-(\d{1,10})-(\d{1,20})\.([a-z]+)", re.
 
 
 class ObjectName(NamedTuple):
-    """The parts of the key of a remote segment's object. The term keeps the uploads of different
-    leaders apart, and the serial those within one term."""
+    """The parts of the key of a remote segment's object. `term`, the uploading leader's Raft term,
+    keeps the uploads of different leaders apart. `serial` is a number that the leader changes when
+    tiering is turned off, which keeps apart those within one term."""
 
     prefix: str
     base: int
@@ -97,8 +100,9 @@ class RemoteSegment(NamedTuple):
 
 
 class RemoteIndexPage:
-    """One encoded page of a list of remote segments, whose rows are decoded on demand. The
-    constructor raises ValueError if the page is damaged."""
+    """An encoded part (a page) of a partition's list of remote segments. Each segment is one
+    fixed-size row, which is decoded on demand. The constructor raises ValueError if `data` is
+    damaged."""
 
     __slots__ = (
         "base",
@@ -134,16 +138,19 @@ class RemoteIndexPage:
         self.base, self.end = self.row(0).base, self.row(self.count - 1).end
 
     def row(self, number: int) -> RemoteSegment:
-        """Decode the segment in row `number` of this page."""
+        """Decode the description of the remote segment at position `number` in this part of the
+        list."""
         fields = _ROW.unpack_from(self.data, self._rows_at + number * _ROW.size)
         return RemoteSegment(self.prefix, *fields)
 
     def rows(self, first: int = 0) -> Iterator[RemoteSegment]:
-        """Decode the page's segments from row `first` on."""
+        """Decode the descriptions of the remote segments in this part of the list, from position
+        `first` on."""
         return map(self.row, range(first, self.count))
 
     def number_at(self, offset: int) -> int:
-        """Return the row of the first segment that ends after `offset`."""
+        """Return the position, in this part of the list of remote segments, of the first one that
+        ends after `offset`."""
         return bisect_right(range(self.count), offset, key=lambda number: self.row(number).end)
 
 
@@ -161,8 +168,8 @@ def _check(segments: Sequence[RemoteSegment]) -> None:
 
 
 def encode_page(segments: Sequence[RemoteSegment]) -> bytes:
-    """Encode 1 to PAGE_ROWS consecutive segments of one folder. Raises ValueError for any
-    others."""
+    """Encode the descriptions of 1 to PAGE_ROWS remote segments as one block of bytes (a page).
+    Raises ValueError unless they are consecutive, and of one partition's folder."""
     _check(segments)
     prefix = segments[0].prefix.encode("ascii")
     head = _HEAD.pack(
@@ -190,7 +197,8 @@ class RemoteList:
     __slots__ = ("pages", "size_bytes", "_count")
 
     def __init__(self, pages: Iterable[RemoteIndexPage] = ()) -> None:
-        """Raises ValueError unless the pages follow each other."""
+        """Build a list of remote segments from its encoded parts, `pages`. Raises ValueError unless
+        each begins at the offset where the one before ends."""
         self.pages = tuple(pages)
         if any(a.end != b.base for a, b in pairwise(self.pages)):
             raise ValueError("the pages of remote segments do not follow each other")
@@ -222,7 +230,8 @@ class RemoteList:
         return self.pages[-1].end if self.pages else 0
 
     def _find(self, offset: int) -> tuple[int, int]:
-        """Return the page and row of the first segment that ends after `offset`."""
+        """Locate the first segment that ends after `offset`. Return the position in `pages` of the
+        encoded part that has it, and its position within that part."""
         at = bisect_right(self.pages, offset, key=lambda page: page.end)
         return at, self.pages[at].number_at(offset) if at < len(self.pages) else 0
 

@@ -40,7 +40,8 @@ IDLE_US: Final = 330_000_000
 """The state of a partition's reads from the object store is dropped after this long without a read.
 That is longer than consumers may take between two polls by default."""
 STARVED_MAX: Final = 20_000
-"""For at most this many partitions it is remembered that their last read got no records."""
+"""A broker remembers for at most this many partitions that their last read from the object store
+returned no records."""
 
 
 class Stream:
@@ -77,7 +78,8 @@ class RemoteStreams:
         self._capacity = capacity
         self._left = left
         self._known: OrderedDict[str, Stream] = OrderedDict()
-        """This has all tracked partitions, the least recently read first."""
+        """This has the state of each partition that consumers have lately read from the object
+        store, by folder, the least recently read first."""
         self._inside: dict[str, Stream] = {}
         self._line: dict[str, Stream] = {}
         self._starved: OrderedDict[str, None] = OrderedDict()
@@ -116,8 +118,8 @@ class RemoteStreams:
         return is_overdue
 
     def served(self, segment: RemoteSegment, size: int, *, is_last: bool) -> int:
-        """Register a read that has returned `size` bytes. Return how many bytes may be read
-        ahead."""
+        """Register that a consumer's read of a remote segment has returned `size` bytes. Return how
+        many further bytes of that partition may be prefetched."""
         folder, stream = segment.prefix, self._asked(segment)
         self._starved.pop(folder, None)
         stream.read_bytes += size
@@ -142,7 +144,8 @@ class RemoteStreams:
             self._reactor.call_soon(partial(callback, None))
 
     def cancel(self, folder: str, callback: ReadDone) -> None:
-        """Cancel a waiting callback. The partition keeps its place in the queue."""
+        """Cancel a `callback` that waits until the partition with this folder may read from the
+        object store. The partition keeps its place among those that wait."""
         if folder in self._line:
             self._line[folder].waits.pop(callback, None)
 

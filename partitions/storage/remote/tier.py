@@ -48,8 +48,8 @@ class Tier(NamedTuple):
     local_start: int = 0
     """Local files below this offset are deleted. It is never above `end`."""
     restored_end: int = 0
-    """A restored log was created at this offset; records below it come from the restore's
-    source."""
+    """If the log was restored from tiered storage, its local part began at this offset, and the
+    records below it are copied from the original partition's objects. Otherwise this is 0."""
     index: int = 0  # type: ignore[assignment]  # takes the name of tuple.index
     """This is the Raft index of the last entry about tiered storage that was applied."""
 
@@ -70,8 +70,9 @@ class Tier(NamedTuple):
         return self._replace(local_start=max(self.local_start, min(offset, self.end)))
 
     def with_uploaded(self, uploaded: Uploaded) -> Tier:
-        """Return the state with the uploaded segments added. They are ignored unless they continue
-        the list, or begin a new list at the log start in the entry.
+        """Return the state with the segments of an `Uploaded` entry added to the list of remote
+        segments. They are ignored unless they continue that list, or begin a new one at
+        `uploaded.log_start`.
 
         The replica's own log start must not decide that: with a full disk it may be later than that
         of the others, and all replicas must reach the same state.

@@ -157,8 +157,8 @@ class PendingControls:
         return any(entry.payload[1] == payload[1] for entry, _ in self._pending)
 
     def before_tiering(self, index: int) -> int:
-        """Return `index`, lowered if need be to just before the first pending entry about tiered
-        storage."""
+        """Return the Raft index `index`, or the index just before the first uncommitted entry about
+        tiered storage, whichever is lower."""
         for entry, _ in self._pending:
             if is_tiering(entry.payload):
                 return min(index, entry.index - 1)

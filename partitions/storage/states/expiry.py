@@ -20,7 +20,8 @@ forgotten up to an eighth of that time late."""
 
 
 class ClockSample(NamedTuple):
-    """The batches below `offset` were written at or before `time_ms`."""
+    """One reading of the leader's clock, by which idle producers expire: the batches below `offset`
+    were written at or before `time_ms`."""
 
     offset: int
     time_ms: int
@@ -34,12 +35,14 @@ class ProducerExpiry:
 
     def __init__(self, samples: Iterable[ClockSample] = ()) -> None:
         self.samples = list(samples)
-        """The samples are in the order of their offsets."""
+        """These are the readings of the leader's clock that were committed to the log and have not
+        expired, in the order of their offsets."""
 
     def wanted(self, now_ms: int, end_offset: int, expiration_ms: int) -> LeaderClock | None:
-        """Return the entry with the leader's time that is due now, for a log that has producers;
-        None if none is. One is due when a new sample of the clock is needed, or when an old sample
-        has expired, and with it the producers that have not written since."""
+        """Return the control entry that the leader should append now to record its time, in a log
+        that has idempotent producers; None if none is due. One is due when the last recorded time
+        is too long ago. One is also due when a recorded time is older than `expiration_ms`, so that
+        the producers that have not written since then expire."""
         expired = [
             sample.offset for sample in self.samples if now_ms - sample.time_ms >= expiration_ms
         ]
@@ -50,8 +53,9 @@ class ProducerExpiry:
         return LeaderClock(now_ms, 0) if is_due and end_offset > last.offset else None
 
     def committed(self, clock: LeaderClock, offset: int) -> None:
-        """Apply a committed entry with the leader's time, which is at `offset`: add its sample, and
-        drop those that it expires. Applying it again after a restart does no harm."""
+        """Apply a committed control entry at `offset` that records the leader's time: remember that
+        time, and forget the earlier ones that the entry declares expired. Applying it again after a
+        restart does no harm."""
         samples = [sample for sample in self.samples if sample.offset > clock.expired_below]
         if offset > (samples[-1].offset if samples else clock.expired_below):
             samples.append(ClockSample(offset, clock.time_ms))

@@ -32,12 +32,13 @@ class StatesSnapshot(NamedTuple):
     transactions: dict[int, int]
     """This maps the producer id of each open transaction to its first offset."""
     samples: tuple[ClockSample, ...] = ()
-    """These are the unexpired samples of the leader's clock, by which producers expire."""
+    """The leader writes its time to the log now and then, so that replicas can expire idle
+    producers. These are the recorded times that have not expired yet."""
 
 
 class LogStates:
-    """Passes each append, truncation and commit of a log to the state machines that depend on
-    it."""
+    """Holds the state that follows from a log's entries (producers, transactions, uncommitted
+    control entries), and updates it at each append, truncation and commit."""
 
     __slots__ = (
         "controls",
@@ -53,7 +54,8 @@ class LogStates:
         self.expiry = ProducerExpiry()
         self.controls = PendingControls()
         self.state_controls: dict[int, bytes] = {}
-        """This has the data of the latest committed `StateControl` of each kind."""
+        """Other components, such as delay topics, can store opaque data in the log's control
+        entries (`StateControl`). This has the latest committed data of each kind."""
 
     def batch_appended(self, header: BatchHeader, batch: Buffer) -> AbortedTransaction | None:
         """Apply a batch that the log has written. If it is an abort marker, return its
@@ -72,7 +74,8 @@ class LogStates:
         return AbortedTransaction(header.producer_id, first, header.base_offset, oldest)
 
     def other_appended(self, entry: Entry) -> None:
-        """Apply an entry without offsets that the log has written."""
+        """Apply a Raft entry that the log has written and that has no Kafka records, such as a move
+        of the log start."""
         if entry.kind is EntryKind.CONTROL:
             self.controls.appended(entry)
 

@@ -115,7 +115,8 @@ class ProducerTable:
         self._states: dict[int, ProducerState] = {}
         self._undo: list[_Undo] = []
         self._lost = 0
-        """Batches below this offset can no longer be undone."""
+        """The effect of batches below this offset on the producers' state can no longer be undone
+        in memory."""
         self._ahead: list[tuple[int, int, int, int]] = []
         """These are the (offset, producer, epoch, sequence) of batches that are proposed but not
         written."""
@@ -270,9 +271,9 @@ class ProducerTable:
             self._lost = self._undo.pop(0).end
 
     def _drop_silent(self) -> list[tuple[int, ProducerState]]:
-        """Evict the least recently active quarter of a full table, and return those producers.
-        Producers with an open transaction go only after the others, and delay topics last of
-        all."""
+        """Evict the least recently active quarter of the producers, because too many are tracked,
+        and return them. Producers with an open transaction go only after the others. Last of all go
+        the producer ids with which delay topics deliver their records."""
         order = sorted(
             self._states.items(),
             key=lambda item: (_is_delay_topic(item[0]), item[1].in_transaction, item[1].offset),
@@ -298,9 +299,9 @@ class ProducerTable:
         return offset >= self._lost
 
     def truncate(self, offset: int) -> bool:
-        """Revert the batches at or after `offset`.
+        """Undo the effect of the batches at or after `offset` on the producers' state.
 
-        False if that is too far back: then the table must be rebuilt from the log.
+        Return False if that is too far back: the state must then be rebuilt from the log.
         """
         if not self.can_revert(offset):
             return False
@@ -311,7 +312,8 @@ class ProducerTable:
         return True
 
     def settled(self, offset: int) -> None:
-        """Free the undo records of the batches below `offset`, which are committed."""
+        """Free the data that was kept to undo the batches below `offset` in a truncation. They are
+        committed, so none can happen."""
         undo = self._undo
         while undo and undo[0].end <= offset:
             self._lost = undo.pop(0).end
@@ -319,8 +321,9 @@ class ProducerTable:
     # --- for snapshots
 
     def written(self) -> dict[int, ProducerState]:
-        """Return the producers' states without the batches that are only proposed. The result may
-        be the table's own dictionary."""
+        """Return the producers' states as they follow from the batches in the log, without those
+        that the leader has proposed but not written. The result may be the live dictionary, not a
+        copy."""
         if not self._ahead:
             return self._states
         states = dict(self._states)
@@ -331,7 +334,8 @@ class ProducerTable:
         return states
 
     def restore(self, offset: int, states: dict[int, ProducerState]) -> None:
-        """Restore the table that `written` returned when the log ended at `offset`."""
+        """Replace all producers' states with `states`, which are those of a log that ends at
+        `offset`."""
         self._states = dict(states)
         self._undo.clear()
         self._ahead.clear()

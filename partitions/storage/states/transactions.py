@@ -83,8 +83,9 @@ class LogTransactions:
         return offset >= self._restored
 
     def truncated(self, offset: int) -> bool:
-        """Undo the batches from `offset` on. Return False if they precede the last `restore`: the
-        caller must then restore the state as of `offset`."""
+        """Undo the effect of the batches from `offset` on. Return False if `offset` is below the
+        one at which the open transactions were last loaded from a saved state: the caller must then
+        `restore` the state as of `offset`."""
         if not self.can_revert(offset):
             return False
         while self._events and self._events[-1].offset >= offset:

@@ -16,7 +16,7 @@ class Table(Protocol):
 
     @property
     def memory_bytes(self) -> int:
-        """An estimate of the memory that the decoded table takes."""
+        """An estimate of the memory that this decoded index data takes in the cache."""
 
 
 T = TypeVar("T", bound=Table)
@@ -38,13 +38,13 @@ class TableCache:
         self.has_catalogs = has_catalogs
         """This returns whether the cluster's feature level allows logs to write `log.catalog`."""
         self.on_damage: Callable[[str, object], None] = lambda path, owner: None
-        """This is called with the path of an index that should be rebuilt, and the object that
-        reads it."""
+        """This is called when a read finds a damaged index, so that it can be rebuilt. It gets the
+        file's path, and the `CompactedFile` or `SegmentTables` to which the index belongs."""
         self._tables: OrderedDict[Hashable, Table] = OrderedDict()
 
     def get(self, key: Hashable, load: Callable[[], T]) -> T:
-        """Return the cached table for `key`, or `load` it. Entries are never invalidated, so a
-        table whose content changes needs a new key."""
+        """Return the decoded index data that is cached under `key`, or call `load` and cache its
+        result. Nothing is ever invalidated, so data that changes needs a new key."""
         found = self._tables.get(key)
         if found is not None:
             self.hits += 1

@@ -108,7 +108,8 @@ def decode_row(frame: bytes) -> CatalogRow:
 
 
 def frames(data: bytes) -> Iterator[tuple[int, bytes]]:
-    """Yield the position and bytes of each intact row of a catalog file, and skip damaged bytes."""
+    """Yield the position and bytes of each intact segment summary in `data`, the contents of a
+    `log.catalog` file. Damaged bytes are skipped."""
     at = data.find(_MAGIC)
     while 0 <= at <= len(data) - _FRAME.size - _HEAD.size:
         _, crc, length = _FRAME.unpack_from(data, at)
@@ -141,11 +142,11 @@ class Catalog:
         self._path = directory
         self._birth = birth
         self._newest = -1
-        """No valid row has a larger base offset than this."""
+        """`log.catalog` has no valid summary of a segment whose base offset is larger than this."""
         self._stale_from: int | None = None
         self._limit = SLACK_BYTES
-        """The file is rewritten when it exceeds this size. After `load`, only sync jobs use this
-        field."""
+        """`log.catalog` is rewritten without its obsolete summaries when it exceeds this size.
+        After `load`, only the log's sync jobs use this field."""
 
     def load(self, first_base: int) -> dict[int, CatalogRow]:
         """Read `log.catalog` when the log is opened. Return the summaries of the segments from base
@@ -215,8 +216,8 @@ class Catalog:
     # --- the file
 
     def _current(self, low: int, high: int | None) -> dict[int, bytes]:
-        """Read the latest row of each segment of this log with a base offset from `low` to `high` -
-        1."""
+        """Read `log.catalog`, and return the latest encoded summary of each segment with a base
+        offset from `low` to `high` - 1."""
         file = self._open(CATALOG_NAME, create=False)
         try:
             data = file.pread(file.size(), 0)
@@ -232,8 +233,9 @@ class Catalog:
         return found
 
     def _write(self, change: _Change) -> None:
-        """Remove the stale rows, and then append the new ones. A lack of space or of file
-        descriptors only makes the next start slower; no other error is caught."""
+        """Remove the stale segment summaries from `log.catalog`, and then append the new ones. A
+        lack of space or of file descriptors is ignored, since it only makes the next start slower;
+        no other error is caught."""
         fs, path = self._files.fs, f"{self._path}/{CATALOG_NAME}"
         try:
             if change.stale_from is not None and fs.exists(path):
@@ -261,7 +263,8 @@ class Catalog:
         self._limit = 2 * size + SLACK_BYTES
 
     def _append(self, name: str, rows: list[bytes]) -> int:
-        """Append rows to the file `name`, sync it, and return its new size."""
+        """Append encoded segment summaries (`rows`) to the file `name`, sync it, and return its new
+        size."""
         file = self._open(name, create=True)
         try:
             if rows:

@@ -20,7 +20,8 @@ CHECKSUM_MASK = 0xFFFF_FFFF
 NONE_BELOW = 2**63 - 1
 _OBJECT_BYTES = 300
 _MAY_BE_FRAME = re.compile(rb"(?s)(?=.{7}[\x00-\x08][\x01-\x08])")
-"""This finds where a record may begin, by the last byte of its length and by its kind."""
+"""After damaged bytes in a segment's `.raft` file, this finds where the next record may begin: it
+matches a plausible length and kind in the record's header."""
 
 
 class SidecarPage(NamedTuple):
@@ -29,34 +30,40 @@ class SidecarPage(NamedTuple):
 
     end: int
     checksum: int
-    """This is the sum of `checksum_of` over the page's records."""
+    """This is the sum of the CRCs of the records in this range of a segment's `.raft` file. Records
+    of the sparse index are left out, because they can be rebuilt."""
     limit: int
-    """The page's records about Raft entries from this index on are ignored, because the log was
-    truncated there after they were written."""
+    """In this range of a segment's `.raft` file, records about Raft entries from this index on are
+    ignored, because the log was truncated there after they were written."""
     point_index: int
     point_offset: int
     point_position: int
-    """This is the byte position in the segment of the first batch that the page's part of the
-    sparse index points to; 0 if the page has no part of the index."""
+    """This range of a segment's `.raft` file may hold entries of the sparse index. This is the byte
+    position of the batch to which the first of them points; 0 if there is none."""
     point_max_before: int
     first_zero: int
-    """This is the index of the page's first entry without offsets; 0 if it has none."""
+    """This is the Raft index of the first entry without Kafka records (such as a configuration) in
+    this range of a segment's `.raft` file; 0 if there is none."""
     last_zero: int
     aborted_from: int
-    """None of the page's aborted transactions begins before this offset."""
+    """None of the aborted transactions that this range of a segment's `.raft` file lists begins
+    before this offset."""
     aborted_to: int
-    """None of the page's aborted transactions ends after this offset."""
+    """None of the aborted transactions that this range of a segment's `.raft` file lists ends after
+    this offset."""
     oldest_offset: int
-    """No transaction that ends after this page began before this offset."""
+    """Transactions that end after those in this range of a segment's `.raft` file all began at or
+    after this offset. That lets a search for aborted transactions stop early."""
 
     @property
     def point(self) -> IndexPoint:
-        """The first point of the sparse index in this page."""
+        """The first entry of the segment's sparse index that is stored in this range of its `.raft`
+        file."""
         return IndexPoint._make(self[3:7])
 
     def cut(self, first: int, first_index: int) -> SidecarPage:
-        """Return this page's summary as it is after the log was truncated at Raft index `first`.
-        `first_index` is the index of the segment's first entry."""
+        """Return this summary of a range of a `.raft` file as it is after the log was truncated at
+        Raft index `first`. `first_index` is the index of the segment's first entry."""
         has_point = first_index + self.point_index < first
         return self._replace(
             limit=first,
@@ -67,8 +74,9 @@ class SidecarPage(NamedTuple):
         )
 
     def joined(self, later: SidecarPage) -> SidecarPage:
-        """Return one summary for this page of a `.raft` file and the next one, `later`. If a
-        truncation has cut this page, `later` must contain its TRUNCATE record."""
+        """Merge the summaries of two adjacent ranges of a `.raft` file: this one, and `later`. If a
+        truncation has invalidated records in this range, `later` must contain the record of that
+        truncation."""
         return SidecarPage(
             later.end,
             (self.checksum + later.checksum) & CHECKSUM_MASK,
@@ -93,20 +101,24 @@ class PageContents:
         """This is the Raft index of the segment's first entry."""
         self.points = SparseIndex()
         self.zeros: dict[int, ZeroEntry] = {}
-        """These are the entries without offsets, by Raft index and in order."""
+        """These are the Raft entries that have no Kafka records (such as configurations), by Raft
+        index and in order."""
         self.aborted: list[Aborted] = []
         """These are the aborted transactions, in the order of their markers."""
         self.has_gaps = False
-        """This is true if damaged bytes were skipped while the page was decoded."""
+        """This is true if damaged bytes were skipped while this range of a `.raft` file was
+        decoded."""
 
     @property
     def memory_bytes(self) -> int:
-        """An estimate of the memory that the decoded page takes in the cache."""
+        """An estimate of the memory that this decoded range of a `.raft` file takes in the
+        cache."""
         objects = 3 + len(self.zeros) + len(self.aborted)
         return len(self.points) * POINT_BYTES + objects * _OBJECT_BYTES
 
     def take(self, record: Record) -> None:
-        """Apply the next record. Raises ValueError for invalid points."""
+        """Add what the next record of a segment's `.raft` file says to these contents. Raises
+        ValueError if it has invalid entries of the sparse index."""
         if isinstance(record, Points):
             self.points.extend(record.columns)
         elif isinstance(record, Aborted):
@@ -128,8 +140,9 @@ class PageContents:
         return before != (len(self.points), len(self.zeros), len(self.aborted))
 
     def page(self, end: int, checksum: int, points: int) -> SidecarPage:
-        """Summarize these contents as a page that ends at byte `end`. Only the first `points` index
-        points count, since later ones are not written yet."""
+        """Return a summary of these decoded records, whose range of the `.raft` file ends at byte
+        `end`. Only the first `points` entries of the sparse index count, since later ones are not
+        written to the file yet."""
         last_point = self.first_index + self.points.point(points - 1).index if points else -1
         last_zero = next(reversed(self.zeros), -1)
         last_aborted = self.aborted[-1].index if self.aborted else -1
@@ -148,7 +161,7 @@ class PageContents:
 
     def find_aborted(self, low: int, high: int) -> Generator[AbortedTransaction, None, bool]:
         """Yield the aborted transactions with records at offsets `low` to `high` - 1. The generator
-        returns True if later pages need not be searched."""
+        returns True if the rest of the segment's `.raft` file need not be searched."""
         at = bisect_left(self.aborted, low, key=lambda each: each.transaction.last_offset)
         for _, transaction in islice(self.aborted, at, None):
             if transaction.first_offset < high:
@@ -171,8 +184,9 @@ def checksum_of(record: Record, frames: bytes, position: int = 0) -> int:
 
 
 def salvage(data: bytes, salt: int, position: int) -> Iterator[tuple[int, int, Record | None]]:
-    """Yield (start, end, record) for all of `data` from `position` on. For a range of damaged
-    bytes, the record is None."""
+    """Decode a possibly damaged part of a segment's `.raft` file, from `position` of `data` on.
+    Yield (start, end, record) for each intact record, and (start, end, None) for each range of
+    damaged bytes."""
     while position < len(data):
         for end, record in sidecar.decode(data, salt, position):
             yield position, end, record
@@ -187,8 +201,8 @@ def salvage(data: bytes, salt: int, position: int) -> Iterator[tuple[int, int, R
 def decode_page(
     data: bytes, salt: int, first_index: int, position: int
 ) -> tuple[PageContents, int]:
-    """Decode the intact records of `data` from `position` on, and return them with their
-    checksum."""
+    """Decode a range of a segment's `.raft` file, from `position` of `data` on, skipping damaged
+    bytes. Return the contents of its records, and the sum of their checksums."""
     contents, checksum = PageContents(first_index), 0
     for start, _, record in salvage(data, salt, position):
         if record is None:

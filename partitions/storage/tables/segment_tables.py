@@ -40,9 +40,11 @@ _INDEX, _OFFSET, _POSITION, _MAX_BEFORE = range(4)
 
 
 class SegmentTables:
-    """Looks up one segment's index points, entries without offsets, and aborted transactions.
+    """Looks up one segment's metadata: its sparse index, its Raft entries that have no Kafka
+    records, and its aborted transactions.
 
-    Points are relative to the segment; all other indices and offsets are the log's.
+    Entries of the sparse index are relative to the segment's start; all other Raft indices and
+    offsets are absolute.
     """
 
     __slots__ = (
@@ -84,13 +86,14 @@ class SegmentTables:
         """This is true if all records of the segment's `.raft` file stay in memory, instead of
         being read on demand; see `keep_in_memory`."""
         self.version = 0
-        """This rises with every truncation and repair, which makes the cached pages obsolete."""
+        """This rises whenever the segment is truncated or its index is repaired, so that cached
+        parts of its `.raft` file are no longer used."""
         self._checksum = 0
-        """This is the sum of `checksum_of` over the records of the `.raft` file that are still in
-        memory (`fresh`)."""
+        """This is the sum of the CRCs of the newest records of the segment's `.raft` file, which
+        are still in memory. Records of the sparse index are left out."""
         self._last_zero = 0
-        """All Raft entries without offsets that come after this index are in memory (`fresh`), so
-        looking them up needs no read."""
+        """After this Raft index, all of the segment's entries that have no Kafka records are in
+        memory, so looking them up needs no disk read."""
 
     def restore(self, pages: bytes, kept: list[ZeroEntry]) -> None:
         """Initialize the segment's metadata from its summary in `log.catalog`, instead of reading
@@ -105,8 +108,8 @@ class SegmentTables:
     # --- changes
 
     def add(self, record: ZeroEntry | Aborted) -> None:
-        """Register a Raft entry without offsets, or an aborted transaction. The record must be in
-        the segment's `.raft` file, or be written there next."""
+        """Register a Raft entry that has no Kafka records, or an aborted transaction. `record` must
+        be in the segment's `.raft` file, or be written there next."""
         self.fresh.take(record)
         if isinstance(record, Aborted):
             self.has_aborted = True
@@ -227,7 +230,8 @@ class SegmentTables:
         return self._floor(_POSITION, position)
 
     def block_of_time(self, timestamp_ms: int) -> IndexPoint:
-        """Return the point from which to search for the first batch at or after `timestamp_ms`."""
+        """Return the entry of the sparse index from which to scan for the first batch with a
+        timestamp at or after `timestamp_ms`."""
         return self._floor(_MAX_BEFORE, timestamp_ms - 1)
 
     def last_point(self) -> IndexPoint:
@@ -246,8 +250,9 @@ class SegmentTables:
         return START
 
     def position_at_or_after_index(self, index: int) -> int | None:
-        """Return the byte position of some point at or after a relative Raft index, or None. This
-        reads nothing, so it may not be the nearest point."""
+        """Return the byte position of some indexed batch at or after the Raft index `index`, which
+        is relative to the segment's first; or None. This does not read the disk, so it may not be
+        the nearest one."""
         for page in self._pages():
             if page.point_position and page.point_index >= index:
                 return page.point_position
@@ -262,8 +267,9 @@ class SegmentTables:
             index = until
 
     def _zeros_at(self, index: int) -> tuple[Mapping[int, ZeroEntry], int]:
-        """Return a mapping from Raft index to the entries without offsets, and an index `until`.
-        The mapping has all such entries from `index` to `until` - 1."""
+        """Look up the Raft entries that have no Kafka records, from `index` on. Return them by
+        Raft index, together with an index `until`: the result is complete from `index` to
+        `until` - 1."""
         if index > self._last_zero:
             return self.fresh.zeros, NONE_BELOW
         until = self._last_zero + 1
@@ -288,7 +294,8 @@ class SegmentTables:
 
     @property
     def checksum(self) -> int:
-        """The sum of `checksum_of` over all records of the segment's `.raft` file."""
+        """The sum of the CRCs of all records in the segment's `.raft` file, except those of the
+        sparse index, which can be rebuilt."""
         return (sum(page.checksum for page in self._pages()) + self._checksum) & CHECKSUM_MASK
 
     @property
@@ -298,9 +305,9 @@ class SegmentTables:
         return [page.end for page in self._pages()]
 
     def verify(self, position: int, size: int) -> int:
-        """Read and verify the next part of the segment's `.raft` file, which has `size` bytes: the
-        page that contains byte `position`, or else all after the last page. Return where that part
-        ends. Raises CorruptLog."""
+        """Read and verify one part of the segment's `.raft` file, which has `size` bytes. The file
+        is read in ranges (pages); this takes the one that contains byte `position`, or else all
+        after the last one. Return where that part ends. Raises CorruptLog."""
         for number, page in enumerate(self._pages()):
             if page.end > position:
                 self._read(self._begin(number), page.end, page.checksum, page.limit)
