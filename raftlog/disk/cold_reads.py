@@ -39,7 +39,8 @@ class ColdReads:
 
     def __init__(self) -> None:
         self.reactor: Reactor | None = None
-        """The reactor runs the background reads. While it is None, every read blocks its caller."""
+        """This event loop runs, on a background thread, the log reads that miss the page cache.
+        While it is None, every read blocks its caller."""
         self._depth = 0
         self._results: dict[Hashable, Any] = {}
 
@@ -51,8 +52,9 @@ class ColdReads:
 
     @property
     def may_wait(self) -> bool:
-        """Whether a read may block on the disk. It may outside of `SegmentLog.nowait`, or if no
-        reactor was set to run it in the background."""
+        """Whether a log read may block on the disk now. It may unless the caller has asked for
+        non-blocking reads (`SegmentLog.nowait`), and there is an event loop to run them in the
+        background."""
         return not self._depth or self.reactor is None
 
     def forget(self) -> None:

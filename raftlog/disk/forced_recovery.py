@@ -61,10 +61,11 @@ def recovery_number(recovery: str) -> int:
 
 
 def lowest_term(recovery: str) -> int:
-    """Return the lowest term that the metadata quorum can have after this forced recovery.
+    """Return the lowest Raft term that the metadata quorum can have after the forced recovery with
+    the id `recovery`, which made one surviving replica its only voter.
 
-    New groups begin with that term, because a replica that the recovery has not seen may have used
-    the earlier ones.
+    New Raft groups begin with that term, because a replica that the recovery has not seen may have
+    used the earlier ones.
     """
     return recovery_number(recovery) * TERM_JUMP
 

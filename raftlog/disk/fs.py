@@ -188,7 +188,8 @@ class OsFileSystem:
     def try_open(self, path: str) -> OsFile:
         """Open an existing file for a caller that can handle a failure.
 
-        Unlike `open`, this never waits for a free descriptor in `ReserveFileSystem`.
+        If the process is out of file descriptors, `open` may wait for a free one (in the subclass
+        `ReserveFileSystem`), but this never does.
         """
         return OsFileSystem.open(self, path)
 
@@ -245,14 +246,14 @@ class OsFileSystem:
 
     @only_reads
     def free_bytes(self) -> int:
-        """Return the bytes that an unprivileged process may still allocate on the root's file
-        system."""
+        """Return the bytes that an unprivileged process may still allocate on the file system that
+        holds this directory tree."""
         usage = os.statvfs(self.root)
         return usage.f_bavail * usage.f_frsize
 
     @only_reads
     def total_bytes(self) -> int:
-        """Return the total size of the root's file system in bytes."""
+        """Return the total size in bytes of the file system that holds this directory tree."""
         usage = os.statvfs(self.root)
         return usage.f_blocks * usage.f_frsize
 

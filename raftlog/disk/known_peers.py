@@ -33,7 +33,8 @@ class KnownPeers:
     """
 
     def __init__(self, fs: FileSystem) -> None:
-        """Read the file. Raises OSError, and CorruptLog if the file is damaged."""
+        """Load the ids of the peers' data directories from the file `peers`, if it exists. Raises
+        OSError, and CorruptLog if the file is damaged."""
         self._fs = fs
         self._known: dict[ReplicaId, bytes] = {}
         self._by_node: dict[int, ReplicaId] = {}
@@ -78,11 +79,13 @@ class KnownPeers:
         return self._by_node.get(node)
 
     def remember(self, replica: ReplicaId, formatting: bytes) -> None:
-        """Add a directory durably, unless it is known. The caller has checked for contradictions.
+        """Durably record a peer's data directory with `formatting`, the random number drawn when it
+        was formatted, unless the directory is known. The caller has checked that it was not
+        recorded with another number.
 
-        Raises OSError if it cannot be written, for example on a full disk. It is then not
-        remembered, and its frames must be refused. Raises DiskFailed after a failed sync, which
-        ends the process.
+        Raises OSError if the record cannot be written, for example on a full disk. The peer is then
+        not remembered, and its messages must be refused. Raises DiskFailed after a failed sync,
+        which ends the process.
         """
         if not formatting or replica in self._known or len(self._known) >= ENTRIES_MAX:
             return

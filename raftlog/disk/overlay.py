@@ -37,8 +37,8 @@ class _Node:
         self.pages: dict[int, bytearray] = {}
         self.size = 0 if path is None else self._open().size()
         self.visible = self.size
-        """This many bytes of the underlying file still show through. A truncation hides the rest
-        for good."""
+        """Reads may take this many leading bytes from the real file beneath the in-memory changes.
+        A truncation lowers the number for good."""
 
     def _open(self) -> File:
         if self._file is None:
@@ -53,8 +53,8 @@ class _Node:
             self._file = None
 
     def page(self, number: int) -> bytearray:
-        """Return the writable copy of a page, which is read from the underlying file at first
-        use."""
+        """Return a writable in-memory copy of the file's fixed-size block `number`. It is read from
+        the real file at first use."""
         found = self.pages.get(number)
         if found is None:
             found = self.pages[number] = bytearray(self.read_below(number).ljust(PAGE_BYTES, b"\0"))
@@ -62,7 +62,8 @@ class _Node:
         return found
 
     def read_below(self, number: int) -> bytes:
-        """Read a page of the underlying file, without the bytes that a truncation has hidden."""
+        """Read the fixed-size block `number` from the real file on disk, without the bytes that an
+        in-memory truncation has removed."""
         begin = number * PAGE_BYTES
         length = min(PAGE_BYTES, self.visible - begin)
         return self._open().pread(length, begin) if length > 0 else b""

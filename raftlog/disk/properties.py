@@ -137,7 +137,8 @@ class Properties(NamedTuple):
 
 
 def next_recovery(present: str, digits: bytes) -> str:
-    """Return the id of the forced recovery that follows `present`. `digits` are 8 random bytes."""
+    """Return the id for a new forced recovery of the metadata quorum, as `<count>.<hex digits>`.
+    `present` is the previous recovery's id or "", and `digits` are 8 random bytes."""
     found = _RECOVERY.fullmatch(present)
     return f"{1 + (int(found[1]) if found else 0)}.{digits.hex()}"
 

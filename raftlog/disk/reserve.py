@@ -29,7 +29,8 @@ class Reserve:
     """
 
     def __init__(self, size: int, on_shortage: Callable[[str], None], for_loop: int = 0) -> None:
-        """Create an empty reserve for `size` descriptors.
+        """Create an empty reserve for `size` spare file descriptors, which are closed to make room
+        when a file cannot be opened.
 
         `on_shortage` is called with the name of the system limit that was hit. Other threads wait
         rather than take the last `for_loop` descriptors, because the shortage may only end if the

@@ -62,14 +62,16 @@ def segment_header_is_valid(data: bytes, first: int) -> bool:
 
 
 def encode_frame(entry: Entry) -> bytes:
-    """Encode the frame's header; the payload is written after it, unchanged."""
+    """Encode the header that precedes a Raft entry's payload in a segment file. The caller writes
+    the payload after it, unchanged."""
     index, term, kind, base, span, payload = entry
     fixed = _FRAME.pack(len(payload), index, term, base, span, kind)
     return _CRC.pack(crc32c(payload, crc32c(fixed))) + fixed
 
 
 def decode_frame(data: Buffer, at: int = 0) -> FrameHeader | None:
-    """Decode the frame's header at `at`; None if `data` is too short."""
+    """Decode the header of the stored Raft entry that begins at byte `at`. Return None if `data` is
+    too short."""
     try:
         length, index, term, base, span, kind = _FRAME.unpack_from(data, at + _CRC.size)
     except StructError:

@@ -124,13 +124,14 @@ class SegmentLog:
         self._tail = Tail()
         self._cold = ColdReads()
         self._jobs: list[object] = []
-        """Each unfinished sync job has a token here, which its storage thread removes."""
+        """This has one placeholder object for each background sync of the log that has not
+        finished. The syncing thread removes it."""
         self._removed: list[File] = []
         """These files are unlinked but still open, because a sync job may use them; see
         `release_job`."""
         self._covered: list[RaftSegment] = []
-        """The snapshot covers these segments. `release_job` unlinks them once the snapshot is
-        durable."""
+        """These segment files are obsolete, because the newest snapshot covers all their entries.
+        `release_job` unlinks them once the snapshot is durable."""
 
     @classmethod
     def create(
@@ -326,8 +327,8 @@ class SegmentLog:
         self._cold.reactor = reactor
 
     def nowait(self) -> AbstractContextManager[None]:
-        """Return a context in which `read` and `read_snapshot` raise WouldBlock instead of
-        blocking."""
+        """Return a context manager in which `read` and `read_snapshot` raise WouldBlock instead of
+        waiting for the disk, if the data is not in the page cache."""
         return self._cold
 
     def configurations(self) -> list[tuple[int, Configuration]]:
@@ -419,8 +420,9 @@ class SegmentLog:
         return work
 
     def checkpoint(self) -> Checkpoint:
-        """Return a checkpoint at the log's current end. Write it to the write-ahead log only after
-        a `sync_job` that was made now or later has run."""
+        """Return a checkpoint: the log's current end, which the write-ahead log can record as
+        durable in this log's own files. Record it only after a `sync_job` that was made now or
+        later has run."""
         segment = self._segments[-1] if self._segments else None
         detail = _DETAIL.pack(segment.first, segment.end) if segment else b""
         return Checkpoint(self._last, detail)
@@ -531,9 +533,10 @@ class SegmentLog:
         return SnapshotWriter(self._fs, self._path, RECEIVED if received else TAKEN, meta)
 
     def compact(self, meta: SnapshotMeta, data: bytes | None = None) -> None:
-        """Use the snapshot that `snapshot_job` wrote for `meta`, and drop the log up to it.
+        """Make the snapshot that was written for `meta` (by `snapshot_job`) the log's current one,
+        and drop the entries that it covers.
 
-        A crash may undo that until `release_job`, or a sync job, has run.
+        A crash may undo that until the job from `release_job` or `sync_job` has run.
         """
         index = meta.position.index
         if not self._meta.position.index <= index <= self._last.index:

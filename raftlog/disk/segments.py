@@ -90,8 +90,8 @@ class RaftSegment:
         return self.decode(self.file.pread(end - start, start), low, stop)
 
     def extent(self, low: int, high: int, max_bytes: int) -> tuple[int, int, int]:
-        """Return the start and end of the bytes that `read` needs, and the index after their last
-        entry."""
+        """Locate the entries from `low` to `high - 1` in this segment file, up to `max_bytes` but
+        at least one. Return (start byte, end byte, index after the last entry included)."""
         start = self.positions[low - self.first]
         stop = low + 1
         end = self._end_of(low)

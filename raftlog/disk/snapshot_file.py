@@ -27,8 +27,9 @@ from raftlog.wal.spare_files import NO_SPACE
 SNAPSHOT_BYTES_MAX: Final = 2**31
 """A snapshot larger than this can only be read in pieces."""
 TAKEN: Final = "snapshot.taken"
-"""A snapshot of the local state is written under this name. One from the leader is written under
-RECEIVED, because both may be written at the same time."""
+"""A snapshot of the local state machine is written under this file name until it replaces the
+current one. A snapshot from the leader has another name (RECEIVED), because both may be written at
+the same time."""
 RECEIVED: Final = "snapshot.new"
 _PIECE_BYTES: Final = 1024 * 1024
 
@@ -55,7 +56,8 @@ class SnapshotWriter:
         self._begun = False
 
     def write(self, parts: Sequence[bytes], *, last: bool) -> None:
-        """Append parts durably. The file is a valid snapshot only after the `last` ones.
+        """Durably append `parts` to the snapshot's data. The file is a valid snapshot only after a
+        call with `last=True`.
 
         Raises OSError, SnapshotDiskFull if the content does not fit on the disk, and CorruptLog.
         """
@@ -183,7 +185,8 @@ class SnapshotReader:
         return part, done
 
     def is_in_memory(self, cursor: int, max_bytes: int) -> bool:
-        """Return whether `read` with these arguments would be quick, and not wait for the disk.
+        """Return whether up to `max_bytes` of the snapshot's data, from byte `cursor` on, can be
+        read quickly and without waiting for the disk.
 
         At a cursor where no earlier read ended, `read` has to checksum all the bytes before it.
         """
@@ -219,7 +222,8 @@ class SnapshotReader:
 
 
 def _crc(file: File, header: SnapshotHeader, cursor: int) -> int:
-    """Return the checksum of the configuration and of the application's data before `cursor`."""
+    """Return the checksum of a snapshot's membership configuration and of the first `cursor` bytes
+    of its state machine data."""
     crc, end = 0, SNAPSHOT_HEADER_BYTES + header.config_bytes + cursor
     for at in range(SNAPSHOT_HEADER_BYTES, end, _PIECE_BYTES):
         crc = crc32c(file.pread(min(_PIECE_BYTES, end - at), at), crc)

@@ -34,7 +34,8 @@ async def read_hello_frame(sock: socket.socket) -> bytes:
 
 
 def draw_nonce(secret: bytes) -> bytes:
-    """Return a random nonce for a hello, or empty bytes if no secret is configured."""
+    """Return a random nonce for the first message of a connection's handshake, or empty bytes if no
+    shared secret is configured."""
     return os.urandom(NONCE_BYTES) if secret else b""
 
 

@@ -75,8 +75,8 @@ class _Name:
         self.found: Found = []
         self.problem = ""
         self.answered: trio.Event | None = None
-        """This event is set when the current lookup finishes. It is None once its answer has been
-        used."""
+        """This event is set when the host's current DNS lookup finishes. It is None once the answer
+        has been used."""
 
 
 class Connector:
@@ -91,8 +91,8 @@ class Connector:
         """These hosts and ports refused the latest attempt to connect (ECONNREFUSED)."""
 
     def look_up(self, host: str, port: int) -> trio.Event:
-        """Start the DNS lookup for the next `connect` unless one is pending, and return its
-        event."""
+        """Start the DNS lookup for the next `connect` unless one is pending, and return an event
+        that is set when the lookup finishes."""
         name = self._names.setdefault((host, port), _Name())
         if name.answered is None:
             name.answered = trio.Event()

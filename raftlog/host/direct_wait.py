@@ -26,7 +26,8 @@ notices a deadline that a callback has set on a cancel scope."""
 
 
 class DirectWait:
-    """Waits for the poller's input without returning to trio, while no other task has work.
+    """Lets the task that reads all sockets block on them directly, without returning to trio's
+    scheduler, while no other task has work.
 
     It is registered as a trio instrument, and so learns of trio's deadlines and woken tasks.
     """
@@ -54,8 +55,8 @@ class DirectWait:
             self._until = 0.0  # also after it has run: it may have set an earlier deadline
 
     def wait(self) -> bool:
-        """Block until the poller has input and return True, or return False if trio has work to
-        do."""
+        """Block until a watched socket is readable and return True, or return False if trio has
+        other work to do."""
         left_s = self._until - monotonic()
         if left_s <= 0:
             return False

@@ -33,7 +33,8 @@ class _Fork(threading.local):
     """The state of the fork that the current thread is making."""
 
     ends: tuple[socket.socket, socket.socket] | None = None
-    """The parent waits on the first socket, and the child writes to the second when it is done."""
+    """After a fork, the parent waits on the first socket of this pair. The child writes to the
+    second once it has given up the node's inherited descriptors."""
 
 
 _kept: WeakSet[Descriptor] = WeakSet()

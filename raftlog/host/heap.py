@@ -30,8 +30,8 @@ class Heap:
 
     def __init__(self) -> None:
         self._least: int | None = None
-        """This is the lowest overhead (resident memory minus live data) seen since the last
-        trim."""
+        """This is the lowest overhead (resident memory minus live data) seen since free heap memory
+        was last returned to the operating system."""
 
     def tidy(self, data_bytes: int) -> None:
         """Trim the heap if its overhead has grown. `data_bytes` is the size of the live data.
@@ -57,11 +57,12 @@ class AfterLoad:
     def __init__(self) -> None:
         self._least = _beside(0)
         self._peak_cores = 0.0
-        """This is the highest CPU load, in cores, since the last trim."""
+        """This is the highest CPU load, in cores, since free heap memory was last returned to the
+        operating system."""
 
     def look(self, cores: float) -> None:
-        """Record the average CPU load since the last call, and trim the heap if the load has
-        fallen."""
+        """Record the average CPU load since the last call, and return free heap memory to the
+        operating system if the load has halved and the process has grown."""
         resident = _beside(0)
         if resident is None or self._least is None:
             return
@@ -73,7 +74,8 @@ class AfterLoad:
             self._peak_cores = cores
 
     async def run(self) -> None:
-        """Sample the CPU load every LOOK_S seconds, and trim the heap when due, until cancelled."""
+        """Measure the CPU load every LOOK_S seconds, and return free heap memory to the operating
+        system when the load has fallen. This runs until cancelled."""
         while True:
             began_s, used_s = time.monotonic(), time.process_time()
             await trio.sleep(LOOK_S)

@@ -64,8 +64,8 @@ UNACKNOWLEDGED_S = 10.0
 """The kernel closes a connection whose data stays unacknowledged for this long (TCP_USER_TIMEOUT).
 The engine closes it earlier if both connections to the peer are silent."""
 BULK_PART = 8
-"""Bulk frames may fill 1/BULK_PART of a peer's output limit. Further ones are dropped, since they
-would be resent anyway."""
+"""Messages on the connection for bulk data may fill 1/BULK_PART of the bytes that can be queued for
+a peer. Further ones are dropped, since they would be resent anyway."""
 HANDSHAKES_MAX = 128
 """At most this many accepted connections may be in their handshake at once."""
 
@@ -148,7 +148,8 @@ class _ClientHello(NamedTuple):
 
 
 class _Met(NamedTuple):
-    """A connection that has completed its handshake, and the hello of its other side."""
+    """A connection that has completed its handshake, with the hello (the identifying first message)
+    of its other side."""
 
     sock: socket.socket
     """This plaintext or TLS socket is ready to be wrapped in a `Stream`."""
@@ -190,7 +191,8 @@ class Mesh:
         acquaintances: KnownPeers | None = None,
         finish_pass: Callable[[], None] | None = None,
     ) -> None:
-        """Create the mesh. `voters` are the node ids whose addresses every node is formatted with.
+        """Prepare this node's connections to its peers. `me` is the message by which it identifies
+        itself, and `voters` are the node ids whose addresses every node is formatted with.
 
         With a `secret`, only nodes that know it or `alternate_secret` are accepted; see
         `authentication`.
@@ -208,8 +210,9 @@ class Mesh:
         self._lines = complaints
         self._connector = Connector()
         self._patience_with_accepted = 1
-        """This multiplies the timeout of accepted handshakes, and never falls: the caller is not
-        known yet, so a quick peer would reset it before each retry of a slow one."""
+        """This multiplies the handshake timeout of incoming connections. It never falls: the
+        dialling node is not known before the handshake, so a quick peer would reset it before each
+        retry of a slow one."""
         self._links: dict[int, _Link] = {}
         self._dialling: dict[int, PeerAddress] = {}
         self._diallers: dict[int, trio.CancelScope] = {}
@@ -250,7 +253,8 @@ class Mesh:
         return None
 
     async def inquire(self) -> None:
-        """Exchange hellos with each unconnected voter, to fill `initial_voters_of`. Deprecated."""
+        """Dial each unconnected voter once, to learn with which initial voters it was formatted
+        (`initial_voters_of`). Deprecated."""
         former_names.warn("Mesh.inquire()", "Mesh.run, which dials all voters")
         for node in sorted(self._voters - {self._me.replica.node, *self.connected()}):
             address = self._dialling.get(node)
@@ -341,8 +345,8 @@ class Mesh:
                     nursery.start_soon(self._keep_connected, node, kind, dialled)
 
     async def _find_peers(self) -> None:
-        """Dial the `bootstrap` addresses whenever no peer is connected: all known ones may have
-        moved.
+        """Dial the configured bootstrap addresses whenever no peer is connected, because all known
+        peers may have moved.
 
         Once one peer is found, this node gets the addresses of the others from it.
         """
@@ -465,8 +469,8 @@ class Mesh:
     async def _exchange_hellos(
         self, sock: socket.socket, node: int | None, kind: int, peer: str, patience: int = 1
     ) -> _Met | None:
-        """Exchange hellos, over TLS if that is wanted. Returns None, and logs the reason, if the
-        other side is refused."""
+        """Run the handshake of a new connection, in which each side identifies itself, over TLS if
+        that is wanted. Return None, and log the reason, if the other side is refused."""
         sock.setblocking(False)
         system.limit_unacknowledged(sock, UNACKNOWLEDGED_S)
         limit_s = HANDSHAKE_TIMEOUT_S * patience
@@ -525,7 +529,8 @@ class Mesh:
             log.warning("peer refused", peer=peer, dialled=node, reason=reason)
 
     async def _serve(self, sock: socket.socket, theirs: Hello) -> None:
-        """Add the connection to its peer's link, and receive frames until the connection closes."""
+        """Register `sock` as the control or the bulk connection to the peer that introduced itself
+        with `theirs`, and receive frames until the connection closes."""
         stream = Stream(sock, max_pending_bytes=self._max_pending_bytes)
         self._established(theirs, stream)
         try:
@@ -580,16 +585,16 @@ class Mesh:
         return theirs
 
     def _identified(self, sock: socket.socket, heard: bytes) -> Hello:
-        """Decode a peer's hello. Raise PeerFault if its certificate is not valid for its node
-        id."""
+        """Decode `heard`, the first message with which a peer identifies itself. Raise PeerFault if
+        its TLS certificate is not valid for its node id."""
         theirs = decode_hello(heard)
         if self._tls is not None and isinstance(sock, TlsSocket):
             self._tls.check(sock.session, theirs.replica.node)
         return theirs
 
     def _hello(self, kind: int, other: ReplicaId | None, nonce: bytes) -> Hello:
-        """Build this node's hello for the peer `other`, which is None if the peer is not known
-        yet."""
+        """Build the handshake message with which this node identifies itself to the peer `other`,
+        which is None if the peer is not known yet."""
         hello = self._me._replace(
             connection_kind=kind, met=self._known_peers.met(other), nonce=nonce
         )

@@ -1,4 +1,5 @@
-"""Makes the listening socket and the mesh of a node from its formatted directory."""
+"""Opens the socket on which a node listens for its peers, and sets up its connections to them (a
+`Mesh`), from the identity and voters stored in its data directory."""
 
 from __future__ import annotations
 
@@ -118,7 +119,8 @@ def make_mesh(
     tls: PeerTls | None = None,
     alternate_secret: str = "",
 ) -> Mesh:
-    """Create the mesh of the node whose data directory is `fs`, with the initial voters as peers.
+    """Create the `Mesh` that connects the node whose data directory is `fs` to its peers, beginning
+    with the initial voters.
 
     `secret` is shared by all nodes, and "" turns authentication off. A node that dials this one may
     use `alternate_secret` instead.

@@ -33,8 +33,8 @@ from raftlog.system.readiness import ReadWatch
 
 SHARED_MAX: Final = 32
 SHARED_BYTES: Final = 256 * 1024
-"""The poller stops reading, and lets the resulting work be flushed, once it has received this many
-bytes or read SHARED_MAX sockets."""
+"""After receiving this many bytes, or reading SHARED_MAX sockets, the poller stops reading so that
+the resulting WAL writes and outgoing messages can be flushed."""
 TURN_S: Final = 0.002
 """After this many seconds of work, the poller lets other trio tasks run before it polls again."""
 
@@ -60,8 +60,9 @@ class Poller:
         self._readers: dict[int, _Reader] = {}
         self._ends: list[Callable[[], None]] = []
         self.is_sharing = False
-        """This is true while the poller runs a read callback. `after_input` then postpones its
-        callbacks until the other readable sockets have been read too."""
+        """This is true while the poller runs a socket's read callback. Work that is passed to
+        `after_input` meanwhile waits until the other readable sockets have been read too, so that
+        one flush serves them all."""
         self.shared_bytes = 0
         """This counts the bytes that the read callbacks have received since the poller last flushed
         the resulting work. The callbacks add to it."""
@@ -69,7 +70,9 @@ class Poller:
         self._task = spawn_system_task(self._run, name="poller", context=copy_context())
 
     def wait_directly(self, watch: LoopWatch) -> bool:
-        """Wait for input without returning to trio from now on, and report each wait to `watch`.
+        """From now on block on the sockets directly while trio has no other work, which saves an
+        iteration of trio's scheduler. Each wait is reported to `watch`, which measures the event
+        loop's stalls.
 
         Return False if this system or this release of trio does not allow that.
         """
@@ -144,7 +147,8 @@ class Poller:
         return goes_on
 
     def _read(self, descriptor: int, reader: _Reader) -> bool:
-        """Run one read callback. If it is finished or raises, wake its task and return False."""
+        """Run the callback that reads a readable descriptor. If the callback returns False or
+        raises, wake the task that registered it, and return False."""
         self.is_sharing = True
         try:
             if reader.task.context.run(reader.read):

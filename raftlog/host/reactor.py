@@ -111,10 +111,11 @@ class _StorageThread:
 
 
 class _Readers:
-    """A pool for blocking reads, which grows so that each concurrent read has its own thread.
+    """A thread pool for blocking disk reads, which grows so that each concurrent read has its own
+    thread.
 
-    Results go through the queue of a storage thread. Shutdown does not wait for these threads,
-    because a read may hang.
+    Results reach the event loop in the same way as those of a thread that syncs files. Shutdown
+    does not wait for the pool's threads, because a read may hang.
     """
 
     def __init__(self, storage_thread: _StorageThread) -> None:
@@ -125,7 +126,8 @@ class _Readers:
         self._is_closed = False
 
     def add(self, job: Job, done: Done) -> None:
-        """Run `job` on a reader thread, or on the storage thread if not even one can be started."""
+        """Run the blocking read `job` on a pool thread, and then `done` on the event loop. If the
+        pool cannot start even one thread, the job runs on a thread that otherwise syncs files."""
         if self._busy >= self._threads:
             with suppress(RuntimeError):
                 threading.Thread(target=self._run, name="reader", daemon=True).start()
@@ -179,8 +181,8 @@ class TrioReactor:
     def __init__(self, random: Random | None = None) -> None:
         self.random: Random = random if random is not None else SystemRandom()
         self.contains_faults = True
-        """An engine on this reactor survives unexpected exceptions where that is safe; in
-        simulations all are fatal (`raftlog.boundary`)."""
+        """This tells a Raft engine on this event loop to survive unexpected exceptions where that
+        is safe. In simulations it is false, and all are fatal (`raftlog.boundary`)."""
         self._soon: list[Callable[[], None]] = []
         self._soon_wake = Wake()
         self._running_soon = False
@@ -256,10 +258,11 @@ class TrioReactor:
                 task_status.started()
 
     def run_pass(self, handle: Callable[[memoryview], Result], view: memoryview) -> Result:
-        """Handle a task's input, then run the callbacks that it deferred with `call_soon`.
+        """Call `handle` on the bytes received from a socket, and then run the callbacks that it
+        deferred with `call_soon`.
 
-        This avoids the latency of waking another task. If the poller has more input, that is
-        handled first.
+        Running them here avoids the latency of waking another task. If other sockets are readable
+        too, their input is handled first.
         """
         self._in_pass = True
         try:
@@ -368,7 +371,7 @@ class TrioReactor:
             alarm.set(at_us - now_us)
 
     def _run_due(self) -> None:
-        """Run the timers that are due, and drop cancelled ones from the top of the heap."""
+        """Run the timers that are due, and discard the cancelled ones that would be next."""
         timers, now_us = self._timers, self.now_us()
         while timers and timers[0][0] <= now_us:
             callback = heappop(timers)[2].callback

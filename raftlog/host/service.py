@@ -263,7 +263,8 @@ class RaftHost:
             voter.node_id: PeerAddress(voter.host, voter.port) for voter in self.properties.voters
         }
         self.on_engine: Callable[[Engine], None] = lambda engine: None
-        """`run` calls this before the groups start, for applications that send their own frames."""
+        """`run` calls this with the node's Raft engine before the Raft groups start, for
+        applications that send their own messages to peers."""
         self._engine: Engine | None = None
         self._unstarted = ExitStack()
         """This closes the files that recovery has opened, if the start fails before the engine
@@ -309,8 +310,8 @@ class RaftHost:
         replica.before_proposal = self._require_descriptors
 
     def _require_descriptors(self) -> None:
-        """Refuse a proposal while descriptors are short: opening a new segment would block the
-        loop."""
+        """Raise Overloaded, to refuse a proposal, while the process is short of file descriptors:
+        opening a new log segment would then block the event loop."""
         if self._reserve.is_low:
             raise Overloaded("this process has no file descriptors left; try again later")
 
@@ -504,7 +505,8 @@ class RaftHost:
             self._fail(error)
 
     def _close(self, clean: bool) -> None:
-        """Close the engine after the loop. With `clean`, make everything durable first."""
+        """Close the Raft engine and its files after the event loop has stopped serving them. With
+        `clean`, make everything durable first."""
         engine = self._engine
         if engine is None:
             self._unstarted.close()

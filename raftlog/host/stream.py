@@ -37,9 +37,9 @@ SEND_BYTES = 2 * 1024 * 1024
 """After sending this many bytes a stream lets other tasks run, even if the socket would take
 more."""
 GROWTH = 8
-"""A frame's buffer is at most this many times as large as the data received (and at least
-`_Pool.STEP_BYTES`). That means one or two copies for frames of a megabyte, and bounds the memory
-for frames that are never completed."""
+"""The buffer for a partly received frame is at most this many times as large as the bytes received
+so far (but at least `_Pool.STEP_BYTES`). So a frame of a megabyte is copied only once or twice, and
+a frame that is never completed takes bounded memory."""
 
 Consume = Callable[[memoryview], tuple[int, int]]
 """A callback that handles the complete frames at the start of a buffer.
@@ -86,7 +86,8 @@ class _Pool:
         return memoryview(bytearray(-(-size // self.STEP_BYTES) * self.STEP_BYTES))
 
     def give_back(self, buffer: memoryview) -> None:
-        """Return a buffer, which must not be used any more. Only large ones are kept."""
+        """Return a receive buffer to the pool; the caller must not use it any more. Only large
+        buffers are kept for reuse."""
         if not self.STEP_BYTES <= len(buffer) <= self.KEPT_BYTES_MAX:
             return
         if len(self._free) >= self.KEPT_MAX:
@@ -147,8 +148,8 @@ class Stream:
         self.paused = False
         """This is true between `pause` and `resume`, while nothing is read."""
         self._repeats = False
-        """This is true from a pause until the frames that were buffered before it have been passed
-        to the consumer again. Nothing new is received meanwhile."""
+        """This is true from a call of `pause` until the frames that were buffered by then have been
+        passed to the frame handler again. Nothing new is received meanwhile."""
         self._ahead = ahead or FullReadAhead()
         self._rest: tuple[memoryview, int, int] | None = None
         """Input that is not handled yet is kept here as (buffer, bytes in it, size of its first
@@ -213,7 +214,8 @@ class Stream:
                 self._on_sent(sent)
 
     def _drop(self, sent: int) -> None:
-        """Forget the first `sent` bytes of the queue."""
+        """Remove the first `sent` bytes from the output that is queued for the socket, because the
+        kernel has accepted them."""
         out = self._out
         for position, buffer in enumerate(out):
             if sent < len(buffer):

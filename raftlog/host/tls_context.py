@@ -47,7 +47,7 @@ class Pem:
     unset."""
 
     name: str
-    """Error messages use this name of the setting or argument that gave the source."""
+    """This names the setting or argument that supplied the PEM file or text, for error messages."""
     location: str = ""
     text: str = field(default="", repr=False)
 
@@ -59,8 +59,8 @@ class TlsOptions:
     listener: str
     """Log lines and error messages use this name of the listener."""
     own: tuple[Pem, ...]
-    """Together these sources give the private key and the certificate chain. A client may have
-    none."""
+    """These PEM files or texts together hold this side's private key and certificate chain. A
+    client may have none."""
     trusted: Pem
     read: Callable[[str], str]
     """This function returns a file's content as PEM, or raises ValueError with a message for the
@@ -112,8 +112,8 @@ class TlsContext:
         self._verification, self._server, self._alpn = verification, server, alpn
         self._material = self._read()
         self._problem = ""
-        """This is the last logged error about changed files that cannot be used, or "" if there is
-        none."""
+        """This is the last logged error about key or certificate files that have changed and cannot
+        be used, or "" if there is none."""
         self.current = self._make(self._material)
         self.expiry = self._expiry()
         """This says when the certificates of the current context expire."""
@@ -252,7 +252,8 @@ class TlsContext:
 
 
 async def follow_files(contexts: Iterable[TlsContext | None]) -> NoReturn:
-    """Read the files of these contexts again every few seconds, in a thread, until cancelled."""
+    """Reload the key and certificate files of `contexts` every few seconds, in a thread, until
+    cancelled."""
     followed = list(filter(None, contexts))
     while followed:
         await trio.sleep(READ_AGAIN_S)

@@ -21,8 +21,8 @@ from raftlog.launcher.run import ROOT, VARIABLE, choice
 
 FOLDER: Final = os.path.join(ROOT, "build", "compiled")
 INDEX: Final = f"index{EXTENSION_SUFFIXES[0]}.txt"
-"""This is the name of the text file that describes the compiled library. It differs for each
-version of Python and each platform."""
+"""This is the name of the text file that describes the shared library into which mypyc has compiled
+quorate's hot modules. It differs for each version of Python and each platform."""
 GROUP: Final = "_quorate_hot"
 """mypyc compiles all modules of the hot path into one library, under this group name."""
 
@@ -32,28 +32,31 @@ class NotCompiled(Exception):
 
 
 class Index(NamedTuple):
-    """The description of a compiled library: the modules in it, and the sources it was built
-    from."""
+    """Describes the shared library into which mypyc has compiled quorate's hot modules: the modules
+    in it, and the source files it was built from."""
 
     key: str
-    """This hash of the sources shows whether they have changed since the build."""
+    """This is a hash of the Python source files from which mypyc built the compiled modules. It
+    shows whether they have changed since."""
     recipe: str
-    """This is a hash of the build's programs, module list and options."""
+    """This is a hash of how the compiled modules were built: the build scripts, the list of modules
+    and the options."""
     modules: Sequence[str]
     sources: Sequence[str]
-    """These are the paths of the source files that the library depends on: the compiled modules,
-    and the modules that they import, whose constants and types are compiled in."""
+    """These are the paths of the source files that the mypyc build depends on: the compiled
+    modules, and the modules that they import, whose constants and types are compiled in."""
     content: str = ""
-    """This is a hash of the library file. It is checked before loading, because a truncated library
-    would crash the process."""
+    """This is a hash of the shared library that holds the compiled modules. It is checked before
+    loading, because a truncated library would crash the process."""
 
     @property
     def library(self) -> str:
-        """The file name of the compiled library that this index describes."""
+        """The file name of the shared library that holds the compiled modules."""
         return f"{self.key}-{self.recipe}{EXTENSION_SUFFIXES[0]}"
 
     def text(self) -> str:
-        """Serialize the index as the content of its file."""
+        """Serialize this description of the compiled modules, for the text file that is stored
+        beside their shared library."""
         lists = " ".join(self.modules), " ".join(self.sources)
         return "\n".join([self.key, self.recipe, *lists, self.content])
 
@@ -68,8 +71,8 @@ def digest(root: str, paths: Iterable[str]) -> str:
 
 
 def current(folder: str = FOLDER, root: str = ROOT) -> Index | None:
-    """Return the index of the build in `folder`, or None if that is missing, damaged or
-    outdated."""
+    """Return the description of the compiled modules in `folder`, or None if they are missing or
+    damaged, or their sources under `root` have changed."""
     try:
         with open(os.path.join(folder, INDEX), encoding="utf-8") as file:
             key, recipe, modules, sources, content = file.read().split("\n")
@@ -119,7 +122,8 @@ def use() -> bool:
 
 
 class _Finder:
-    """An import hook that loads the compiled modules from their shared library."""
+    """An import hook that loads quorate's mypyc-compiled modules from the one shared library that
+    holds them all."""
 
     def __init__(self, index: Index, path: str) -> None:
         self._modules = frozenset(index.modules)
@@ -143,8 +147,8 @@ class _Finder:
 
 
 def _extension(name: str, path: str) -> ModuleType:
-    """Load one of the library's two extension modules: mypyc's, or the one built from
-    `loader.c`."""
+    """Load the C extension module `name` from the shared library at `path`, which holds quorate's
+    compiled code. It has two such modules: mypyc's, and the one built from `loader.c`."""
     spec = ModuleSpec(name, ExtensionFileLoader(name, path), origin=path)
     module = sys.modules[name] = module_from_spec(spec)
     module.__file__ = path

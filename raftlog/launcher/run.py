@@ -22,7 +22,8 @@ _OPTION = "quorate_compiled"
 
 
 def choice() -> str:
-    """Return the user's choice of build: "0" for plain Python, "1" for compiled, or "" for none."""
+    """Return whether the user wants quorate's mypyc-compiled modules: "1" for compiled, "0" for
+    plain Python, or "" if no choice was made."""
     value = sys._xoptions.get(_OPTION, os.environ.get(VARIABLE))
     return str(value) if value in ("0", "1") else ""
 

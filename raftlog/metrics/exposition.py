@@ -44,18 +44,20 @@ class MetricTable:
 
 
 def one(name: str, value: Value) -> MetricRows:
-    """Return the single row of a metric that has no labels."""
+    """Return a metric that has no labels, and so a single time series with `value`, ready to be
+    exported."""
     return MetricRows(name, lambda: (((), value),))
 
 
 def pieces(
     table: MetricTable, families: Iterable[MetricRows | None], *, openmetrics: bool
 ) -> Iterator[bytes]:
-    """Yield the text of a scrape in pieces of about PIECE_LINES lines, each quick to produce.
+    """Yield the response to a Prometheus scrape in pieces of about PIECE_LINES lines, each quick to
+    produce.
 
     A None among `families` yields an empty piece, at which the caller can let other tasks run.
-    Raises KeyError for a metric that is not in the table, and ValueError for a row with the wrong
-    number of labels.
+    Raises KeyError for a metric that is not in `table`, and ValueError for a time series with the
+    wrong number of labels.
     """
     lines: list[str] = []
     for rows in families:
@@ -75,7 +77,8 @@ def pieces(
 
 
 def family(metric: Metric, rows: Iterable[Row], *, openmetrics: bool) -> list[str]:
-    """Return the lines of one metric: HELP, TYPE, and the samples of each row."""
+    """Return the exposition lines of one metric: HELP, TYPE, and the samples of each time series in
+    `rows`."""
     lines = _head(metric, openmetrics=openmetrics)
     for row in rows:
         lines += _lines(metric, row)

@@ -22,8 +22,8 @@ class Metric(NamedTuple):
     name: str
     kind: MetricKind
     labels: tuple[str, ...]
-    """The label names are in the order of a row's label values. A label with an empty value is
-    omitted."""
+    """These are the label names, in the order in which each time series gives its label values. A
+    label with an empty value is omitted."""
     meaning: str
     alias_of: str = ""
     """If this metric is only another name for a metric, this has the name of that original.
@@ -38,8 +38,8 @@ class Section(NamedTuple):
 
 
 def alias(name: str, original: Metric, labels: tuple[str, ...] | None = None) -> Metric:
-    """Define a metric that exports the rows of `original` under another name, and other
-    `labels`."""
+    """Define a metric that exports the time series of `original` under another name and, if
+    `labels` is given, with other label names."""
     labels = original.labels if labels is None else labels
     return Metric(name, original.kind, labels, original.meaning, original.name)
 

@@ -18,7 +18,8 @@ _ESCAPED = re.compile(r"\\(.)")
 
 
 class MetricSample(NamedTuple):
-    """One parsed sample of a metrics page: the metric's name, its labels and its value."""
+    """One parsed sample from the response to a Prometheus scrape: the metric's name, its labels and
+    its value."""
 
     metric: str
     labels: Mapping[str, str]
@@ -26,7 +27,8 @@ class MetricSample(NamedTuple):
 
 
 class Family(NamedTuple):
-    """One metric family of a scraped page, whose samples are still undecoded text."""
+    """One metric family from the response to a Prometheus scrape, whose samples are still undecoded
+    text."""
 
     name: str
     head: str

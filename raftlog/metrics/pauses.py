@@ -16,10 +16,11 @@ class PauseStatistics(NamedTuple):
 
     all_us: HistogramCounts = HistogramCounts()
     longest_us: tuple[tuple[str, int], ...] = tuple(dict.fromkeys(WINDOWS_US, 0).items())
-    """Each recent window ("5s", "1m") is paired with the longest pause that ended in it."""
+    """This pairs each recent period ("5s", "1m") with the longest time for which the event loop did
+    not poll for input, among those that ended in the period."""
     most_processor_us: tuple[tuple[str, int], ...] = tuple(dict.fromkeys(WINDOWS_US, 0).items())
-    """Each recent window is paired with the most CPU time that the loop's thread used in one
-    pause."""
+    """This pairs each recent period ("5s", "1m") with the most CPU time that the event loop's
+    thread used between two polls for input."""
 
 
 class _Maxima:
@@ -27,8 +28,8 @@ class _Maxima:
 
     def __init__(self) -> None:
         self._unsurpassed: deque[tuple[int, int]] = deque()
-        """Only a value that is larger than all later ones can be a maximum, so only those are kept,
-        as (time, value)."""
+        """These are the candidates for a sliding window's maximum, as (time, value): the values
+        that are larger than all later ones."""
 
     def add(self, now_us: int, value: int) -> None:
         kept = self._unsurpassed
@@ -54,13 +55,14 @@ class Pauses:
         self._longest, self._processor = _Maxima(), _Maxima()
 
     def add(self, end_us: int, length_us: int, processor_us: int = 0) -> None:
-        """Count a pause that has just ended."""
+        """Record that the event loop did not poll for input for `length_us`, until `end_us`, and
+        used `processor_us` of CPU time meanwhile."""
         self._all_us.add(length_us)
         self._longest.add(end_us, length_us)
         self._processor.add(end_us, processor_us)
 
     def statistics(self, now_us: int) -> PauseStatistics:
-        """Return the histogram of all pauses, and the maxima of the windows that end at
-        `now_us`."""
+        """Return a histogram of the times for which the event loop did not poll for input, and
+        their maxima over the recent periods that end at `now_us`."""
         recent = self._longest.as_of(now_us), self._processor.as_of(now_us)
         return PauseStatistics(self._all_us.statistics(), *recent)

@@ -95,8 +95,8 @@ class CloseWatch:
         has_epoll = hasattr(select, "epoll") and hasattr(select, "EPOLLRDHUP")
         self._epoll = select.epoll() if has_epoll else None
         self.descriptor = None if self._epoll is None else self._epoll.fileno()
-        """This descriptor is readable when `closed` has a result. If it is None, poll `closed`
-        regularly."""
+        """This epoll descriptor is readable when the other side has closed a watched connection. It
+        is None without epoll; call `closed` regularly then."""
 
     def add(self, descriptor: int) -> None:
         if self._epoll is None:

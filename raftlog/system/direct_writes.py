@@ -73,7 +73,8 @@ def _copy_and_write(
 
 
 def _write(cached: int, direct: int, data: memoryview, offset: int) -> bool:
-    """Write the whole blocks of `data` directly, and its two ends through the page cache.
+    """Write the whole disk blocks of `data` through the O_DIRECT descriptor `direct`, and the
+    unaligned bytes at both ends through the ordinary descriptor `cached`.
 
     Return False after a short write.
     """

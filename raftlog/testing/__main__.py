@@ -1,7 +1,8 @@
-"""`python -m raftlog.testing`: simulate groups from seeds; exit code 1 when an invariant breaks.
+"""`python -m raftlog.testing` simulates Raft clusters from random seeds, and exits with 1 when an
+invariant breaks.
 
-The first failure is shrunk to the relevant options and, if possible, to a short schedule. --save
-writes the schedule to a file, and --replay runs it.
+The first failure is reduced to the options that matter and, if possible, to a *schedule*: a short
+list of inputs that reproduces it. --save writes the schedule to a file, and --replay runs it.
 """
 
 from __future__ import annotations
@@ -87,7 +88,8 @@ def _run_many(given: argparse.Namespace) -> int:
 
 
 def _unreached(summary: Summary) -> int:
-    """Returns 1 if enough seeds ran to take every rare path, but some path was never taken."""
+    """Return the exit code 1 if some rare code path was never reached although enough seeds were
+    simulated to reach them all, and 0 otherwise."""
     never = missing(summary.probes)
     if not never or summary.seeds < SWEEP_SEEDS:
         return 0
@@ -118,7 +120,8 @@ def _run_one(options: SimOptions, given: argparse.Namespace) -> int:
 
 
 def _shrink(options: SimOptions, failed: FailedSeed, given: argparse.Namespace) -> None:
-    """Shrink the failure, print the result, and write it to the file that --save names, if any."""
+    """Reduce a failed simulation to a minimal reproduction, print that, and write it to the file
+    that --save names, if any."""
     if given.no_shrink:
         return
     print(f"shrinking seed {failed.seed} ...", file=sys.stderr, flush=True)
@@ -130,9 +133,10 @@ def _shrink(options: SimOptions, failed: FailedSeed, given: argparse.Namespace) 
 
 
 def _read_schedule(path: Path) -> str:
-    """Read a schedule in UTF-8, or in UTF-16 with a byte order mark.
+    """Read a file with the saved inputs of a simulation, in UTF-8 or in UTF-16 with a byte order
+    mark.
 
-    `metadata.input.files` reads such files too, but raftlog must not import it.
+    `metadata.input.files` decodes these encodings too, but raftlog must not import it.
     """
     with open(os.path.expanduser(path), "rb") as file:
         data = file.read(SCHEDULE_MIB_MAX * 2**20 + 1)
@@ -148,7 +152,8 @@ def _read_schedule(path: Path) -> str:
 
 
 def _replay(path: Path) -> int:
-    """Replay a saved schedule. Returns 1 if an invariant breaks, 2 if it is not a schedule."""
+    """Replay the simulation inputs that are saved at `path`, and return the exit code: 1 if an
+    invariant breaks, and 2 if the file cannot be read or parsed."""
     try:
         schedule = parse(_read_schedule(path))
     except (OSError, Misconfigured) as error:

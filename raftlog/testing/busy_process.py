@@ -27,17 +27,19 @@ class BusyProcess(VirtualProcess):
         self._done: Callable[[], int] = lambda: 0
         self._before = self._each_us = 0
         self._free_us = 0
-        """The process is busy until this time, by the reactor's clock."""
+        """The process is busy until this time on the simulation's global clock."""
         self._own: deque[Callback] = deque()
         self._arrived: deque[Callback] = deque()
         self._works = False
 
     def charge(self, done: Callable[[], int], each_us: int) -> None:
-        """From now on a callback takes `each_us` for each unit of work counted by `done`."""
+        """Make callbacks cost virtual time from now on. `done` returns a counter of work, and each
+        unit by which a callback raises it keeps the process busy for `each_us`."""
         self._done, self._before, self._each_us = done, done(), each_us
 
     def deliver_at(self, when_us: int, callback: Callback) -> None:
-        """Queue an event from outside, such as a packet, at the reactor's time `when_us`."""
+        """Queue `callback` for an event from outside, such as a packet, at `when_us` on the
+        simulation's global clock."""
         super()._post(when_us, lambda: self._take(self._arrived, callback))
 
     def _post(self, when_us: int, callback: Callback) -> None:

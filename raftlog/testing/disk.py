@@ -225,7 +225,8 @@ class VirtualDisk:
         self.syncs = 0
         self.written_bytes = 0
         self.direct_bytes = 0
-        """This counts the share of `written_bytes` that went through `pwrite_direct`."""
+        """This counts the bytes, among all that were written to the disk, that bypassed the page
+        cache as with O_DIRECT."""
         self.wall_ms: Callable[[], int] = int
         """This clock gives files their modification time. By default it always returns 0."""
         self.capacity_bytes: int | None = None
@@ -241,8 +242,8 @@ class VirtualDisk:
         """If False, a read does not bring evicted pages back into the page cache, as under memory
         pressure."""
         self.tells_pages = True
-        """If False, `pread_nowait` misses every page, as on a file system with a cache of its
-        own."""
+        """If this is False, every non-blocking read (`pread_nowait`) reports a page cache miss, as
+        on a file system that has a cache of its own."""
         self.cold_reads = 0
         self.on_cold_read: Callable[[str], object] = len
         """Called with the path whenever a read waits for the disk."""
@@ -259,8 +260,8 @@ class VirtualDisk:
         self.on_call: Callable[[], object] | None = None
         """This is called in every disk call in which the power could fail."""
         self.cut_at_call: int | None = None
-        """The disk raises PowerCut when `calls` reaches this number. The test then calls
-        `crash()`."""
+        """The power fails, and PowerCut is raised, when the count of the disk's changes and syncs
+        (`calls`) reaches this number. The test then calls `crash()`."""
 
     # Faults ---------------------------------------------------------------------------
 
@@ -277,8 +278,8 @@ class VirtualDisk:
         self.faults.add("write", nth, code)
 
     def fail_read(self, nth: int = 1, code: int = errno.ENOMEM) -> None:
-        """Make the nth read from now that has to wait for the disk fail. A read counts only if it
-        repeats one that `pread_nowait` has missed in the page cache."""
+        """Make the `nth` blocking read from now fail with errno `code`. Only reads count that retry
+        a non-blocking read (`pread_nowait`) which missed the page cache."""
         self.faults.add("read", nth, code)
 
     def evict(self, path: str = "", share: float = 1.0) -> None:
@@ -340,7 +341,8 @@ class VirtualDisk:
         self.cut_at_call = None
 
     def count(self, kind: str) -> None:
-        """Count a disk call, and raise PowerCut if it is the one that `cut_at_call` names."""
+        """Count a change or sync of the disk, and raise PowerCut if the test has planned a power
+        failure for this call (`cut_at_call`)."""
         self.calls += 1
         if kind == "sync":
             self.syncs += 1

@@ -191,7 +191,8 @@ class Inode:
 
 
 class DirectoryChange:
-    """One atomic change of a directory, which maps names to a node or to None (removed)."""
+    """One atomic change of a simulated directory. It maps each affected name to its new file or
+    subdirectory, or to None if the name is removed."""
 
     __slots__ = ("kept", "names", "counterpart")
 
@@ -209,7 +210,9 @@ class DirectoryChange:
             counterpart.counterpart = self
 
     def decide(self, kept: bool) -> bool:
-        """Decide whether the change survives, unless its other half was decided before."""
+        """Set whether this directory change survives a power loss, unless that is decided already,
+        and return the decision. A rename between two directories is two changes, which get the same
+        decision."""
         if self.kept is None:
             self.kept = kept
             if self.counterpart is not None:

@@ -22,8 +22,8 @@ from raftlog.types import (
 
 
 class MemoryLog:
-    """The log of one Raft group, kept in memory. Its host calls `compact` and `install` when it
-    handles snapshots."""
+    """The log of one Raft group, kept in memory for tests. Its user calls `compact` after taking a
+    snapshot, and `install` after receiving one."""
 
     def __init__(self, start: SnapshotMeta | Configuration, entries: Sequence[Entry] = ()) -> None:
         if isinstance(start, Configuration):
@@ -107,7 +107,8 @@ class MemoryLog:
         return Checkpoint(self.last(), b"")
 
     def sync_job(self) -> Callable[[], None]:
-        """A job that does nothing, because there is no disk."""
+        """Return a function that does nothing, where a log on disk would return one that syncs its
+        files."""
         return lambda: None
 
     def close(self) -> None:

@@ -70,8 +70,9 @@ class Link:
     sent: int = 0
     lost: int = 0
     held: int = 0
-    """Only `raftlog.testing.streams` uses these counters: `sent` counts all its packets, `lost`
-    those lost at random, and `held` its attempts while the link was cut."""
+    """Only the simulated TCP connections (`raftlog.testing.streams`) use these counters: `sent`
+    counts their packets on this link, `lost` those lost at random, and `held` their attempts to
+    send while the link was down."""
 
 
 class VirtualNetwork(Generic[Item]):

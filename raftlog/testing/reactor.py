@@ -105,10 +105,12 @@ class VirtualReactor:
         return True
 
     def run_until(self, until: int | Callable[[], bool], *, limit_us: int | None = None) -> bool:
-        """Run up to and including time `until`, or until a condition holds.
+        """Run the simulation up to and including the virtual time `until`, or until the condition
+        `until` holds.
 
-        A condition is checked before the first callback and after each one. Returns whether it held
-        before `limit_us` (virtual time, absolute) or the end of the heap; always True for a time.
+        A condition is checked before the first callback and after each one. The result is False if
+        the virtual time `limit_us` passes first, or no callback is left to run. For a time it is
+        always True.
         """
         if not callable(until):
             self._run_to(until)
@@ -201,19 +203,22 @@ class VirtualProcess:
         """This draws the duration of a storage job in microseconds, from (random, background).
         Tests may replace it."""
         self.read_latency: Callable[[Random], int] = steady_reads
-        """This draws the duration of an `offload_read` job in microseconds. Tests may replace
-        it."""
+        """This draws how many microseconds a simulated background disk read (`offload_read`) takes.
+        Tests may replace it."""
         self.in_job = False
-        """True while a job of a storage thread runs, instead of the event loop."""
+        """This is true while the simulated process runs a blocking job that production would run on
+        a disk thread, and not on the event loop."""
         self._reactor = reactor
         self._offset_us = clock_offset_us
         self._drift_ppm = drift_ppm
         self.wall_skew_ms = wall_skew_ms
-        """The process's wall clock is this many milliseconds ahead of the reactor's."""
+        """This process's wall clock is this many milliseconds ahead of the simulation's true
+        time."""
         self._paused_until = self._blocked_until = 0
         self._busy_until = [0, 0]
         self._hung: list[Callback] | None = None
-        """These storage jobs wait for a hung disk. None means that the disk does not hang."""
+        """These disk jobs are held back while the simulated disk hangs. None means that the disk
+        does not hang."""
 
     def now_us(self) -> int:
         """This process's monotonic clock, microseconds."""
@@ -225,10 +230,11 @@ class VirtualProcess:
         return now + self._offset_us
 
     def set_drift(self, drift_ppm: int) -> None:
-        """Let the process's monotonic clock run fast or slow from now on, without a jump.
+        """Let the process's monotonic clock run fast or slow by `drift_ppm` millionths from now on,
+        without a jump.
 
-        Existing timers keep their time in the reactor, so they may fire before the local clock has
-        reached their deadline.
+        Existing timers keep their time on the simulation's global clock, so they may fire before
+        the process's clock has reached their deadline.
         """
         before = self.now_us()
         self._drift_ppm = drift_ppm
@@ -317,7 +323,8 @@ class VirtualProcess:
         self.alive = False
 
     def pause(self, until_us: int) -> None:
-        """Pause the process at least until `until_us` (the reactor's time)."""
+        """Freeze the process, as SIGSTOP would, at least until `until_us` on the simulation's
+        global clock."""
         self._paused_until = max(self._paused_until, until_us)
 
     def block(self, duration_us: int) -> None:
@@ -336,11 +343,13 @@ class VirtualProcess:
         return self._paused_until > self._reactor._now
 
     def deliver_at(self, when_us: int, callback: Callback) -> None:
-        """Deliver an event from outside, such as a packet, at the reactor's time `when_us`."""
+        """Run `callback` in this process for an event from outside, such as a packet, at `when_us`
+        on the simulation's global clock."""
         self._post(when_us, callback)
 
     def _global_us(self, local_us: int) -> int:
-        """The reactor's time at which the local clock reaches `local_us`."""
+        """Return the time on the simulation's global clock at which this process's clock reaches
+        `local_us`."""
         when = local_us - self._offset_us
         if self._drift_ppm:
             when = -(-when * 1_000_000 // (1_000_000 + self._drift_ppm))
@@ -369,7 +378,8 @@ def complete(job: Callable[[], object], done: Callable[[BaseException | None], N
 
 
 def steady_disk(random: Random, background: bool) -> int:
-    """Latency of a good drive: 100-400 microseconds per sync, ten times that in the background."""
+    """Draw the latency of a sync on a good drive: 100-400 microseconds, or ten times that for a job
+    of the background thread."""
     latency = 100 + int(random.random() * 300)
     return latency * 10 if background else latency
 

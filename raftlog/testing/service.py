@@ -72,7 +72,8 @@ class VirtualService:
         self.network: VirtualNetwork[bytes] = VirtualNetwork(
             self.reactor, Random(f"network/{seed}")
         )
-        """The network between the nodes, for injecting faults. Addresses are node numbers."""
+        """Tests inject faults through this simulated network between the nodes. Its addresses are
+        node numbers."""
         self.timing = timing or Timing(eager_commit=True)
         self.machines = machines
         self.snapshot_entries = snapshot_entries
@@ -125,7 +126,8 @@ class VirtualNode:
         self._arrivals: dict[tuple[int, bool], int] = {}
 
     def machine(self, group: int) -> Any:
-        """This node's copy of the state machine."""
+        """Return this node's instance of the state machine that the Raft group `group`
+        replicates."""
         return self.replicas[group].machine
 
     def leads(self, group: int) -> bool:

@@ -29,7 +29,8 @@ class Threshold(NamedTuple):
     name: str
     tiny: tuple[int, ...]
     importers: tuple[str, ...]
-    """These modules import the constant by name, so their copies must be replaced too."""
+    """These modules import the constant by name, so a test that overrides its value must patch them
+    too."""
 
     def __str__(self) -> str:
         return f"{self.module}.{self.name}"
@@ -75,7 +76,8 @@ def draw(thresholds: Iterable[Threshold], seed: int, share: float) -> dict[Thres
 
 @contextmanager
 def replaced(values: Mapping[Threshold, int]) -> Iterator[None]:
-    """Give the thresholds these values in the whole process, until the `with` block ends."""
+    """Override module constants that limit sizes or counts with the given `values`, in the whole
+    process, until the `with` block ends."""
     # Import all modules before changing any value: a module that was imported in between would keep
     # a tiny value for good.
     places = [

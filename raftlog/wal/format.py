@@ -37,7 +37,8 @@ SEGMENT_HEADER_BYTES: Final = SECTOR_BYTES
 GROUP_COMMIT_HEADER_BYTES: Final = 64
 ROW_BYTES: Final = 48
 RECORDS_MAX: Final = 65_536
-"""A group commit has at most this many records, which limits its table in memory to 3 MiB."""
+"""A group commit has at most this many records, so that their headers take at most 3 MiB of
+memory."""
 PAYLOAD_BYTES_MAX: Final = 2**31 - 1
 """A record with a payload larger than this is refused when it is staged."""
 
@@ -57,19 +58,23 @@ _U64: Final = 2**64 - 1
 _REFERENCE: Final = Struct("<QII")
 _PREFIX: Final = Struct("<4sIQ")
 ROW: Final = Struct("<BBHIQQQQQ")
-"""A row has the record kind, entry kind, flags, payload size, group, index, term, base and
-extra."""
+"""This packs the fixed-size header of one WAL record: record kind, Raft entry kind, flags, payload
+size, Raft group, and the numbers `index`, `term`, `base` and `extra`, whose meaning depends on the
+record kind."""
 
 
 class RecordKind(IntEnum):
-    """The kinds of WAL records. Each kind uses the fields of a `ROW` in its own way."""
+    """The kinds of WAL records. All have a header with the fields `index`, `term`, `base` and
+    `extra`, which each kind uses in its own way."""
 
     ENTRY = 1
-    """A Raft entry has its index, term and payload. `base` is its first offset, and `extra` is its
-    number of offsets."""
+    """This kind of WAL record holds a Raft entry with its index, term and payload. The header's
+    `base` is the first log offset that the entry occupies, and `extra` is how many offsets it
+    occupies."""
     HARD_STATE = 2
-    """A replica's term is in `term`. If it has voted, `base` is 1, `index` is the candidate's node
-    id, and the payload is the candidate's directory id."""
+    """This kind of WAL record holds a replica's Raft term, in the header's `term`, and its vote. If
+    it has voted, `base` is 1, `index` is the candidate's node id, and the payload is the
+    candidate's directory id."""
     TRUNCATE = 3
     """A truncation removes the group's entries from `index` on."""
     CHECKPOINT = 4
@@ -81,8 +86,9 @@ class RecordKind(IntEnum):
     group."""
     DROP = 6
     RESET = 7
-    """A snapshot replaces the group's log. `index`, `term` and `base` are the snapshot's position,
-    and the payload is its encoded configuration."""
+    """This kind of WAL record says that a snapshot has replaced a Raft group's log. The header's
+    `index`, `term` and `base` are the snapshot's index, term and end offset, and the payload is its
+    encoded membership configuration."""
     OFFLINE = 8
     """The replica goes offline. `term` has the `OfflineCause`, and the payload has the reason as
     text. With FLAG_HAS_END, `index` is the replica's last index."""
@@ -98,13 +104,15 @@ FLAG_HAS_CHECKPOINT: Final = 1
 """This flag is set on a CHECKPOINT record whose position and payload are valid. Without it, the
 record only gives the index up to which the group's own files are durable."""
 FLAG_HAS_END: Final = 1
-"""This flag is set on an OFFLINE record whose `index` field is the replica's last index. Earlier
-releases ignore the flag, and drop it when they copy the record to a newer segment."""
+"""This flag is set on a WAL record that takes a replica offline, if the record's `index` field is
+the replica's last index. Earlier releases ignore the flag, and drop it when they copy the record to
+a newer segment."""
 FLAG_TORN: Final = 1
 """Recovery sets this flag on a REFERENCE record (a pointer into another file) whose payload is
 missing and may never have been synced."""
 FLAG_LOST: Final = 2
-"""An earlier release set this flag on a REFERENCE whose payload was missing. It is ignored now."""
+"""An earlier release set this flag on a WAL record that pointed to a payload in another file, if
+the payload was missing there. It is ignored now."""
 
 
 class PayloadReference(NamedTuple):
@@ -147,8 +155,9 @@ class WalSegmentHeader(NamedTuple):
     """If recovery wrote this segment as a copy of the log's end, it replaces the segments from this
     sequence number on. Any other segment has its own sequence number here."""
     size: int = 0
-    """This many bytes of the file were durable before the header was written, so a shorter file has
-    been truncated. It is 0 if unknown: the segment grows as it is written, or has version 1."""
+    """This many bytes of the segment's file were durable before the header was written, so a
+    shorter file has been truncated. It is 0 if unknown: the file was not preallocated, or its
+    header has format version 1, which lacks this field."""
 
 
 class GroupCommitHeader(NamedTuple):

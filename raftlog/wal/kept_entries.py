@@ -45,7 +45,8 @@ _UNFINISHED: Final = "unfinished"
 
 _Record = tuple[ScannedRow, bytes]
 _Wanted = dict[int, tuple[str, range]]
-"""This maps each offline group to the prefix of its file names and the indexes to save."""
+"""This maps each offline Raft group whose entries are to be copied out of a WAL segment to (the
+name prefix of the files that receive them, the indexes to copy)."""
 
 
 class _File(NamedTuple):
@@ -58,11 +59,13 @@ class _File(NamedTuple):
 
 
 class WalTail(NamedTuple):
-    """The entries that the write-ahead log holds for an offline group, after its checkpoint."""
+    """The last entries of a Raft group whose replica is offline: those that the write-ahead log
+    holds beyond the point up to which the group's own log files were synced (its checkpoint)."""
 
     entries: list[Entry]
-    """These are the offline group's entries after its checkpoint, with consecutive indexes. An
-    entry whose payload could not be found is empty here, and is listed in `lost`."""
+    """These are an offline Raft group's entries beyond the synced part of its own log files, with
+    consecutive indexes. An entry whose payload could not be found is empty here, and is listed in
+    `lost`."""
     lost: dict[int, str]
     """This maps an entry's index to an error message if the WAL only pointed to its payload in
     another file, and the payload is missing there."""
@@ -71,29 +74,30 @@ class WalTail(NamedTuple):
     end."""
 
     def continues(self, trusted: int) -> bool:
-        """Return whether these saved entries cover the group's log from index `trusted + 1` to its
-        end."""
+        """Return whether `entries` cover the offline Raft group's log from index `trusted + 1` to
+        its end."""
         if not self.entries:
             return self.last_index is not None and self.last_index <= trusted
         return (self.entries[0].index, self.entries[-1].index) == (trusted + 1, self.last_index)
 
 
 class KeptEntries:
-    """The folder with the saved entries of a WAL's offline groups. Its methods and jobs block."""
+    """Manages the folder to which the WAL entries of offline Raft groups are copied, so that their
+    WAL segments can be recycled. Its methods, and the jobs that they return, block on the disk."""
 
     def __init__(self, fs: FileSystem, directory: str) -> None:
         self._fs = fs
         self._directory = directory
         self._folder = f"{directory}/{FOLDER}"
         self._listed: dict[str, list[str]] | None = None
-        """This caches the folder's file names by prefix, because thousands of groups may look them
-        up."""
+        """This caches the names of the files with saved entries, by name prefix, because thousands
+        of Raft groups may look them up."""
         self._unsaved: list[tuple[WalSegment, dict[int, list[ScannedRow]]]] | None = None
-        """This caches, by segment and Raft group, the WAL records of offline groups that are not
-        yet saved to the folder. `preview` fills it."""
+        """This caches, by WAL segment and Raft group, the records of offline groups that are not
+        yet copied to files outside the WAL. `preview` fills it."""
         self.is_saved = False
-        """This is true if the entries of all offline groups are saved in the folder. `tail` sets
-        it, and it is cleared when another group goes offline."""
+        """This is true if the WAL entries of all offline Raft groups have been copied to separate
+        files. `tail` sets it, and it is cleared when another group goes offline."""
 
     def forget_listing(self) -> None:
         """Drop the cached list of the files with saved entries. Call this when another Raft group

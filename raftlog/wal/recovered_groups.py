@@ -38,16 +38,16 @@ class ScannedGroup:
         self.run_start = 0
         """The WAL has the group's entries without a gap from this index to `state.last`."""
         self.lowest_cut = 0
-        """This is the lowest index truncated since the group's last checkpoint, or 0 if none
-        was."""
+        """This is the lowest index at which the Raft group's log was truncated since its own log
+        files were last recorded as synced, or 0 if there was no truncation."""
         self.references: list[tuple[int, int, int]] = []
         """This lists the group's REFERENCE records (pointers to payloads in other files) that are
         not truncated, as (entry index, group commit, position in the WAL file)."""
 
 
 class ScannedGroups:
-    """The state of all Raft groups during the scan. Pass verified group commits to `apply` in
-    order."""
+    """The state of all Raft groups while recovery reads the WAL. Pass verified group commits to
+    `apply` in order."""
 
     def __init__(self) -> None:
         self.groups: dict[int, ScannedGroup] = {}
@@ -174,7 +174,8 @@ class ScannedGroups:
         return needed
 
     def finish(self, segments: list[WalSegment]) -> None:
-        """At the end of the log, check that no entry is missing, and set the final indexes."""
+        """After recovery has read the whole WAL, set each Raft group's final log indexes. Raise
+        CorruptLog if a group lacks entries or the record of its creation."""
         for group, scanned in sorted(self.groups.items()):
             state = scanned.state
             if not scanned.created:

@@ -65,12 +65,14 @@ class WalListing:
     spares: list[tuple[str, int]] = field(default_factory=list)
     """Each spare (a preallocated, unused file) is listed with the size that its header states."""
     void: list[str] = field(default_factory=list)
-    """These files never became a segment, or were replaced by a copy that recovery made."""
+    """These files in the WAL's directory are not part of the log: they never became a segment, or
+    an earlier recovery has copied their content to a new segment that replaces them."""
     next_number: int = 1
     next_sequence: int = 1
     unfinished: list[str] = field(default_factory=list)
-    """These WAL files have no header, and can be removed at once. The other files in `void` were
-    replaced by a copy, and are needed until that copy is durable."""
+    """These WAL files have no header, and can be removed at once. The other unused files (`void`)
+    are segments that a recovery has copied to a new file, and are needed until that file is
+    durable."""
 
 
 @dataclass(slots=True)
@@ -80,8 +82,8 @@ class WalScan:
     segments: list[WalSegment] = field(default_factory=list)
     """These are the segments that have at least one valid group commit, in log order."""
     useless: list[WalSegment] = field(default_factory=list)
-    """These segments lie after the end of the log, or before the first group commit still
-    needed."""
+    """Recovery can discard these WAL segments: they lie after the end of the log, or before the
+    first group commit that is still needed."""
     scanned_groups: ScannedGroups = field(default_factory=ScannedGroups)
     last: GroupCommitHeader | None = None
     durable: int = 0
@@ -102,8 +104,8 @@ class WalScan:
         return self.last.round - self.clean if self.last else 0
 
     def drop_shutdown_marker(self) -> None:
-        """Remove the empty group commit that marks a clean shutdown from the scan's result, because
-        its own sync may have failed or never started.
+        """Remove the empty group commit that a clean shutdown writes last from the recovered WAL,
+        because its own sync may have failed or never started.
 
         It still proves that every group commit before it was durable. The next group commit reuses
         its number.
@@ -264,7 +266,8 @@ def _walk(found: list[Found], directory: str) -> WalScan:
 
 
 def _continued_at(item: Found, later: list[Found]) -> int:
-    """Return the first group commit of the next segment, or 0 if no segment continues `item`."""
+    """Return the number of the first group commit in the WAL segment that directly follows `item`,
+    or 0 if `later` does not begin with that segment."""
     if later and later[0].header.previous == item.header.epoch:
         return later[0].header.first_round
     return 0

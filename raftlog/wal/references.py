@@ -52,8 +52,8 @@ RunAll = Callable[[Sequence[Job]], None]
 raises the error of one."""
 
 _SHORTAGES: Final = (errno.EMFILE, errno.ENFILE, errno.ENOMEM)
-"""These errors abort the whole recovery, because a lack of descriptors or memory hits every
-group."""
+"""If reading a Raft group's file fails with one of these errors, the whole WAL recovery is aborted,
+because a lack of descriptors or memory is not that group's fault and hits every group."""
 
 
 def in_order(jobs: Sequence[Job]) -> None:
@@ -81,7 +81,8 @@ class ReferencedFiles:
         to which WAL records point."""
         self._staged: list[tuple[int, PinnedFile]] = []
         self._written: deque[tuple[int, int, PinnedFile]] = deque()
-        """Each file that awaits a sync has its (group commit, group, file) here, oldest first."""
+        """Each log file that still needs a sync, because written WAL records point to payloads in
+        it, is listed here as (group commit number, Raft group, file), oldest first."""
 
     def stage(self, group: int, file: PinnedFile, size: int) -> None:
         """Hold `file` for the next sync, because newly queued WAL records of `group` point to
@@ -119,8 +120,8 @@ class ReferencedFiles:
             self.damaged.append((group, str(error)))
 
     def durable(self, number: int) -> None:
-        """Release the files that are held for the group commits up to `number`, which are durable
-        now."""
+        """Release the Raft groups' log files that were kept open because records in the WAL's group
+        commits up to `number` point into them. Call this once those group commits are durable."""
         while self._written and self._written[0][0] <= number:
             self._written.popleft()[2].release()
 
@@ -130,8 +131,8 @@ class Payloads:
     recovery makes its synced copy of the WAL's end."""
 
     def __init__(self, fs: FileSystem, groups: ScannedGroups, proven: int) -> None:
-        """Find the REFERENCE records whose payloads recovery must read. Group commits up to
-        `proven` are known to be durable."""
+        """Find the WAL records that only point to a payload in another file, and whose payloads
+        recovery must read. Group commits up to `proven` are known to be durable."""
         self._fs = fs
         self._groups = groups
         self._proven = proven
@@ -146,7 +147,7 @@ class Payloads:
         """Return a group commit's record headers and payloads, with each REFERENCE record (a
         pointer into another file) replaced by the full entry if that can be read.
 
-        Return None if the group commit has no such record that the replay needs.
+        Return None if the group commit has no REFERENCE record whose payload recovery needs.
         """
         needed = self._needed.get(found.header.round)
         if needed is None:

@@ -36,7 +36,8 @@ class RecoveredGroup(NamedTuple):
     creation: bytes
     """These are the bytes with which the application described the group in `Wal.stage_create`."""
     lowest_truncation: int
-    """This is the lowest index truncated since `checkpoint` was recorded, or 0 if none was."""
+    """This is the lowest index at which the Raft group's log was truncated since its own log files
+    were last recorded as synced (`checkpoint`), or 0 if there was no truncation."""
     trusted: int
     """Recovery reads the Raft group's entries up to this index from the group's own log files, and
     later ones from the WAL.
@@ -49,22 +50,24 @@ class RecoveredGroup(NamedTuple):
     record is durable. Files that do not reach this index raise CorruptLog.
     """
     last_index: int
-    """The group's log ends at this index after the replay, unless the GroupLog's snapshot is
-    newer."""
+    """The Raft group's log ends at this index once the WAL's entries are replayed into it, unless
+    the group's own files have a newer snapshot."""
     offline: str
-    """This says why the replica is offline, and is "" if it is in service. An offline group is not
-    replayed, because its entries may have left the WAL: see `Wal.tail`."""
+    """This says why this node's replica of the group is offline, and is "" if it is in service. An
+    offline group's entries are not replayed, because they may have been moved out of the WAL;
+    `Wal.tail` returns them."""
     has_end: bool = True
     """This is false if an earlier release took the group offline without recording where its log
     ended. `last_index` is then only the checkpoint's index."""
     is_marked_with_end: bool = False
-    """This is true if the group is offline and its OFFLINE record has its last index, which the
-    records of earlier releases lack."""
+    """This is true if the WAL record that took the group's replica offline includes the replica's
+    last log index. Such records from earlier releases lack it."""
 
 
 @dataclass(slots=True)
 class _Cursor:
-    """The progress of one group's replay."""
+    """Tracks how far recovery has got in replaying one Raft group's entries from the WAL into the
+    group's own log files."""
 
     opened: LogPosition
     trusted: int
@@ -76,7 +79,8 @@ class _Cursor:
     end with a snapshot that the WAL has not recorded, it is false until the WAL shows an entry with
     the snapshot's index and term. No entry is delivered until then."""
     missing: int | None = None
-    """The replay of the group stopped at this index, because the entry's payload is missing."""
+    """Recovery stopped replaying the Raft group's WAL entries at this index, because the entry's
+    payload is missing. It is None otherwise."""
 
 
 class Recovered:
@@ -98,7 +102,8 @@ class Recovered:
     ) -> None:
         self.groups = groups
         self.clean = clean
-        """This is true after a clean shutdown. GroupLogs are opened the same way in either case."""
+        """This is true if the WAL was closed by a clean shutdown. The Raft groups' own log files
+        are opened in the same way after a crash."""
         self.cut = cut
         """This tells the operator at which file and byte the WAL ended. It is "" for a new log."""
         self.last_round = last_round
@@ -190,7 +195,8 @@ class Recovered:
 
 
 def describe_loss(index: int, reference: bytes) -> str:
-    """Return the message for a replica that goes offline because a referenced payload is lost."""
+    """Return the error message for a replica that goes offline because the payload of entry `index`
+    is lost. `reference` is the WAL's encoded pointer to that payload in another file."""
     position, length, _, path = decode_reference(reference)
     return (
         f"{path} at byte {position}: the {length} bytes of entry {index} had been durable, and "
@@ -224,8 +230,8 @@ def _offer(cursor: _Cursor, ordinal: int, row: ScannedRow, batches: _Batches) ->
 
 
 class _Batches:
-    """Passes the entries of one group commit to the replay's callback, in batches of limited size
-    that each belong to one Raft group."""
+    """Collects the entries of one WAL group commit during recovery, and passes them to a callback
+    in batches of limited size that each belong to one Raft group."""
 
     def __init__(self, segment: WalSegment, deliver: Deliver) -> None:
         self._segment = segment
@@ -255,7 +261,8 @@ class _Batches:
 
 
 def recovered_groups(scanned_groups: ScannedGroups) -> dict[int, RecoveredGroup]:
-    """Convert the scan's working state into a `RecoveredGroup` for each group."""
+    """Convert what recovery has collected from the WAL's records into a `RecoveredGroup` for each
+    Raft group."""
     return {
         group: RecoveredGroup(
             hard_state=scanned.state.hard_state or NO_HARD_STATE,

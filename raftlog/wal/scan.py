@@ -1,4 +1,5 @@
-"""Reads group commits from segments: to verify them during recovery, and again for the replay."""
+"""Reads group commits from the segments of the write-ahead log. Recovery does so twice: to verify
+them, and then to replay their entries into the Raft groups' own log files."""
 
 from __future__ import annotations
 
@@ -52,7 +53,8 @@ class GroupCommit(NamedTuple):
         return self.position + GROUP_COMMIT_HEADER_BYTES + self.header.body_bytes
 
     def rows(self) -> Iterator[ScannedRow]:
-        """Yield the row of each record, in the order in which the records were staged."""
+        """Yield the decoded header of each record in this group commit, in the order in which the
+        records were written."""
         at = self.position + GROUP_COMMIT_HEADER_BYTES + len(self.table)
         for fields in ROW.iter_unpack(self.table):
             yield ScannedRow._make((*fields, at))

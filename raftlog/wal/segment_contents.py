@@ -36,7 +36,8 @@ class SegmentContents:
         self.pending: deque[PendingChange] = deque()
 
     def durable(self, number: int) -> None:
-        """Apply the changes of the group commits up to `number`, which are durable now."""
+        """Update which WAL segments each Raft group still needs, now that the group commits up to
+        `number` are durable."""
         pending = self.pending
         while pending and pending[0].round <= number:
             change = pending.popleft()
@@ -60,15 +61,18 @@ class SegmentContents:
                 segment.entries[state.group] = min(segment.entries[state.group], change.value - 1)
 
     def dirty(self, segment: WalSegment) -> tuple[int, ...]:
-        """Return the groups with entries in `segment` that no durable checkpoint covers.
+        """Return the Raft groups with entries in `segment` that are not yet durably recorded as
+        synced in their own log files.
 
-        A group that is durably offline is left out, because `Wal.keep_job` saves its entries.
+        A group that is durably offline is left out, because its entries are copied to separate
+        files instead (`Wal.keep_job`).
         """
         return tuple([group for group, _ in self._uncovered(segment.entries)])
 
     def dirty_through(self, sequence: int) -> list[tuple[int, int]]:
-        """Return (group, last index) for each group that has entries without a durable checkpoint
-        in segment `sequence` or an older one."""
+        """Return (Raft group, last index) for each group that has entries in WAL segment
+        `sequence`, or an older one, that are not yet durably recorded as synced in its own log
+        files."""
         entries: dict[int, int] = {}
         for segment in self.segments:
             if segment.sequence <= sequence:

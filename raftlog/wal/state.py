@@ -29,8 +29,9 @@ class GroupFact(IntEnum):
     CHECKPOINT = 2
     """The group's checkpoint record says up to which index its own log files are durable."""
     OFFLINE = 3
-    """This record marks the replica as offline. Once it is durable, the group's entries no longer
-    prevent recycling, because they are saved to separate files."""
+    """This stands for the WAL record that marks a Raft group's replica as offline. Once it is
+    durable, the group's entries no longer prevent the recycling of WAL segments, because they are
+    saved to separate files."""
 
 
 class WalSegment:
@@ -77,12 +78,14 @@ class WalSegment:
         self.entries: dict[int, int] = {}
         """This maps each group to its last index in this segment that is not truncated."""
         self.kept: set[int] = set()
-        """These offline groups have had their entries copied out of this segment. Storage threads
-        add them."""
+        """These Raft groups, whose replicas are offline, have had their entries copied from this
+        WAL segment to separate files. The threads that do the copying add them."""
 
     @property
     def weight(self) -> int:
-        """The bytes that this segment, once complete, counts towards the WAL's size limit."""
+        """The bytes that this segment, once full, counts towards the WAL's size limit: its
+        allocated size or, if that is more, its content plus the payloads in other files that its
+        records point to."""
         return max(self.capacity, self.end + self.referenced_bytes)
 
     def padding(self, start: int, end: int) -> list[memoryview]:
@@ -125,10 +128,11 @@ class WalGroupState:
         self.creation = creation
         self.hard_state: HardState | None = None
         self.offline = ""
-        """This says why the replica is offline, and is "" while it is in service."""
+        """This says why this node's replica of the Raft group is offline, and is "" while it is in
+        service."""
         self.has_end = True
-        """This is false if `last` is unknown: an earlier release took the group offline, and then
-        recycled the records that showed where its log ended."""
+        """This is false if the Raft group's last log index is unknown: an earlier release took its
+        replica offline, and then recycled the WAL records that showed where its log ended."""
         self.is_marked_with_end = False
         self.cut_stamp = 0
         """This is the value of the WAL's counter of truncations and snapshot installs at this
@@ -149,7 +153,8 @@ class WalGroupState:
         index. So the WAL may discard its copies of the entries up to here."""
 
     def truncate(self, last: int) -> None:
-        """Lower the group's indexes for a staged truncation that keeps the entries up to `last`."""
+        """Lower every log index that the WAL tracks for this Raft group to at most `last`, because
+        a truncation of the later entries has been queued."""
         self.last = min(self.last, last)
         self.trusted = min(self.trusted, last)
         self.safe_trusted = min(self.safe_trusted, last)
@@ -162,7 +167,8 @@ class WalGroupState:
 
 
 class PendingChange:
-    """A change to a group that takes effect once its group commit is durable."""
+    """A queued WAL record's change to a Raft group, such as a vote or a truncation. It counts for
+    the recycling of segments only once the record is durable."""
 
     __slots__ = ("fact", "round", "state", "value")
 
@@ -192,11 +198,13 @@ class RetirablePart(NamedTuple):
     """A WAL segment that is complete and durable, with the work to do before it can be recycled."""
 
     sequence: int
-    """Pass this number to `Wal.carry_forward` and `Wal.recycle`."""
+    """This is the WAL segment's sequence number, by which `Wal.carry_forward` and `Wal.recycle`
+    identify it."""
     bytes: int
     dirty: tuple[int, ...]
-    """These groups have entries in the segment beyond their durable checkpoint. Sync their files,
-    and stage their checkpoints."""
+    """These Raft groups have entries in this WAL segment that are not yet recorded as durable in
+    their own log files. Before recycling the segment, sync those files, and record that with
+    `Wal.stage_checkpoint`."""
     held: tuple[int, ...]
     """These groups have their creation, hard state or checkpoint only in this segment or an older
     one. `Wal.carry_forward` writes those records again."""
@@ -211,7 +219,8 @@ class WalStatistics(NamedTuple):
     last_round: int
     durable_round: int
     unsynced_bytes: int
-    """This counts the bytes that are written but not durable, including referenced payloads."""
+    """This counts the bytes that are written to the WAL but not yet durable, including the payloads
+    in other files that those records point to."""
     staged_bytes: int
     parts: int
     """This is the number of live WAL segments."""

@@ -161,8 +161,8 @@ class Wal:
         """The log ended with this group commit number when it was opened. This process writes the
         later ones."""
         self._completed: list[int] = []
-        """When a sync job succeeds, its storage thread appends the last group commit that it
-        covered."""
+        """When a background sync of the WAL succeeds, its thread appends here the number of the
+        last group commit that it made durable."""
         self._unsynced: deque[tuple[int, int]] = deque()
         """Each write that is not yet durable has its (group commit, bytes) here, oldest first."""
         self._group_commits = self._written_bytes = self._syncs = self._rolls = self._cold_rolls = 0
@@ -179,11 +179,13 @@ class Wal:
         run_all: RunAll = in_order,
         check: opening.Check | None = None,
     ) -> tuple[Wal, Recovered]:
-        """Recover the log in `directory`, or create it. Blocks; call it before the loop.
+        """Recover the write-ahead log in `directory`, or create it. This blocks, so call it before
+        the event loop starts.
 
-        `random` draws the epochs: in production it must be seeded by the operating system. Raises
-        CorruptLog if durable bytes have changed, and DiskFailed on a disk error. Nothing is
-        written before the log is verified and `check` has returned, which raises to refuse it.
+        `random` draws each segment's checksum salt: in production it must be seeded by the
+        operating system. Raises CorruptLog if durable bytes have changed, and DiskFailed on a disk
+        error. Nothing is written before the log is verified and the callback `check` has returned,
+        which can refuse the log by raising.
         """
         spares = Spares(fs, directory, part_bytes, spare_parts)
         opened = opening.recover(fs, directory, spares, random, check)
@@ -361,7 +363,8 @@ class Wal:
         self.stage_entries(group, entries)
 
     def checkpoint_of(self, group: int) -> Checkpoint | None:
-        """Return the group's newest staged or recovered checkpoint, durable or not. Deprecated."""
+        """Return the newest position up to which the Raft group's own log files are recorded as
+        synced, even if that WAL record is only queued. Deprecated."""
         former_names.warn("Wal.checkpoint_of", "RecoveredGroup.checkpoint and Wal.trusted_index")
         return self._open[group].checkpoint
 
@@ -376,7 +379,8 @@ class Wal:
         return self._cuts_staged
 
     def stage_drop(self, group: int) -> None:
-        """Remove the group. Its files may be deleted once this is durable."""
+        """Queue a WAL record that deletes the Raft group. The group's own files may be deleted once
+        that record is durable."""
         state = self._open.pop(group)
         self._row(RecordKind.DROP, group)
         self._staged_last.pop(group, None)
@@ -515,12 +519,13 @@ class Wal:
         return state.checkpoint is not None or state.trusted > 0
 
     def has_checkpoint_at(self, group: int, index: int) -> bool:
-        """Return whether the group has a staged or durable checkpoint that covers entry `index`."""
+        """Return whether a WAL record, queued or durable, states that the Raft group's own log
+        files are synced at least up to entry `index`."""
         return self._open[group].trusted >= index
 
     def has_references(self, group: int) -> bool:
-        """Return whether the group has references (payloads outside the WAL) that no checkpoint
-        covers."""
+        """Return whether the WAL has records that only point to payloads in the Raft group's own
+        log files, beyond the index up to which those files are recorded as synced."""
         state = self._open[group]
         return state.referenced > state.trusted
 
@@ -596,10 +601,11 @@ class Wal:
         self._changes.append(PendingChange(state, GroupFact.CHECKPOINT, state.trusted))
 
     def carry_forward(self, sequence: int, groups: Sequence[int] | None = None) -> None:
-        """Stage again the records that would be lost if segment `sequence` were recycled.
+        """Queue new copies of the WAL records that would be lost if segment `sequence` were
+        recycled.
 
-        These are the creation, hard state, offline state and checkpoint of each group, or of each
-        of `groups`. Entries are not copied.
+        For each Raft group, or each of `groups`, these record its creation, its hard state, whether
+        it is offline, and how far its own log files are synced. Entries are not copied.
         """
         for state in self._contents.held(self._contents.segment(sequence), groups):
             if state.group in self._open:
@@ -866,8 +872,8 @@ class Wal:
     @property
     def is_long(self) -> bool:
         """Whether the WAL has used over a third of the space that it allows for entries, so that
-        recycling is urgent. The segments that are never recycled (`parts_for_groups`) do not
-        count."""
+        recycling segments is urgent. The full segments that are left unrecycled on purpose when
+        there are many Raft groups (`parts_for_groups`) do not count."""
         free_bytes = self._ceiling() - self.parts_for_groups * self._segment_bytes
         return 3 * self.bytes_for_entries < 2 * free_bytes
 
@@ -925,8 +931,9 @@ class Wal:
         return [segment.sequence for segment in segments if segment.last_round <= self._durable]
 
     def dirty_through(self, sequence: int) -> list[tuple[int, int]]:
-        """Return (group, last index) for each group that needs a checkpoint before segment
-        `sequence` and all older ones can be recycled."""
+        """Return (Raft group, last index) for each group whose own log files must be synced up to
+        that index, and recorded as synced, before WAL segment `sequence` and all older ones can be
+        recycled."""
         return self._contents.dirty_through(sequence)
 
     def held_through(self, sequence: int) -> list[int]:
@@ -944,9 +951,10 @@ class Wal:
                 yield RetirablePart(segment.sequence, segment.end, contents.dirty(segment), held)
 
     def keep_job(self, sequence: int) -> Callable[[], None] | None:
-        """Return a blocking job that saves the entries of offline groups out of a complete segment.
+        """Return a blocking job that copies the entries of offline Raft groups from the full WAL
+        segment `sequence` to separate files, so that the segment can be recycled.
 
-        Return None if no such entries are left to save. The job raises OSError.
+        Return None if no such entries are left to copy. The job raises OSError.
         """
         segment = self._contents.segment(sequence)
         states = self._unkept(segment)
@@ -988,11 +996,12 @@ class Wal:
     def prepare_spare_job(
         self, *, keep: int = 0, allocate: bool = True
     ) -> Callable[[], None] | None:
-        """Return a blocking job for the background thread, or None if there is nothing to do.
+        """Return a blocking job that prepares files for future WAL segments, or None if there is
+        nothing to do. Run it on the background thread.
 
-        The job reuses or removes recycled segments, and allocates spares (zeros written and
-        synced). A full disk is not an error: see `statistics().spare_failed` and `room_bytes`. Up
-        to `keep` files stay as spares, even if fewer are wanted.
+        The job reuses or removes recycled segments, and preallocates *spare* files (zeros written
+        and synced). A full disk is not an error: see `statistics().spare_failed` and `room_bytes`.
+        Up to `keep` files stay as spares, even if fewer are configured.
         """
         self._check()
         live = sum(
@@ -1033,8 +1042,8 @@ class Wal:
 
     @property
     def part_used_bytes(self) -> int:
-        """The bytes written to the active segment, including the payloads that its references point
-        to."""
+        """The bytes written to the WAL's active segment, including the payloads in other files that
+        its records point to."""
         if self._sealed:
             return 0
         segment = self._contents.segments[-1]
@@ -1065,9 +1074,11 @@ class Wal:
         )
 
     def close(self, *, clean: bool = True) -> None:
-        """Close the files. With `clean`, first write and sync all staged records, and a marker.
+        """Close the WAL's files. With `clean`, first write and sync all queued records, and then an
+        empty group commit that marks a clean shutdown.
 
-        Blocks. Background jobs must have ended. A Wal that failed is closed without a marker.
+        This blocks, and background jobs must have finished. A WAL that has failed is closed without
+        that marker.
         """
         try:
             if clean and self._failed is None:

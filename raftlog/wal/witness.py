@@ -56,8 +56,8 @@ class Witness:
         self._fs = fs
         self._marker = directory + MARKER_SUFFIX
         self.used = fs.exists(self._marker)
-        """This is true if the marker file shows that the WAL has ever held a durable group
-        commit."""
+        """This is true if the WAL has ever held a durable group commit, as shown by a marker file
+        next to its directory."""
         self._file = fs.open(self.path, create=True)
         content = self._file.pread(SLOTS * SLOT_BYTES, 0)
         claims = _claims(self.path, content)
@@ -78,7 +78,8 @@ class Witness:
         self._file.pwrite([_encode(number)], self._slot * SLOT_BYTES)
 
     def mark_used(self) -> None:
-        """Durably make the marker file that records that the directory holds a log."""
+        """Durably create a marker file next to the WAL's directory, so that recovery notices if the
+        whole directory is lost later."""
         if self.used:
             return
         marker = self._fs.open(self._marker, create=True)
@@ -89,8 +90,8 @@ class Witness:
         self.used = True
 
     def record_sync(self, number: int, segments: Sequence[WalSegment]) -> None:
-        """Write to the witness file that the WAL is durable up to group commit `number`, after a
-        sync of `segments`.
+        """Record in the `witness` file, which lets recovery notice a lost end of the WAL, that
+        group commits up to `number` are durable. Call this after syncing `segments`.
 
         The witness file itself is synced only for the first sync of each segment. This runs on a
         storage thread. Concurrent calls may come in any order: each number is true, and the next
@@ -106,7 +107,8 @@ class Witness:
                 segment.claimed = True
 
     def sync(self) -> None:
-        """Sync the witness file, so that the group commit number in it survives a power loss."""
+        """Sync the `witness` file, so that the number of the WAL's last durable group commit, which
+        it stores, survives a power loss."""
         self._file.sync()
 
     def close(self) -> None:
@@ -115,8 +117,8 @@ class Witness:
 
 
 def last_synced(fs: FileSystem, directory: str) -> int:
-    """Return the last group commit that the witness file records as durable, or 0. Write
-    nothing."""
+    """Return the number of the WAL's last durable group commit according to the `witness` file,
+    which stores it outside the segments, or 0 without that file. Write nothing."""
     path = f"{directory}/{NAME}"
     if not fs.exists(path):
         return 0
@@ -135,14 +137,15 @@ def _claims(path: str, content: bytes) -> list[int]:
 
 
 def _encode(number: int) -> bytes:
-    """Encode a record as a whole page, so that the kernel need not read the page before the
-    write."""
+    """Encode the number of the last durable group commit, padded to a whole disk page so that the
+    kernel need not read the page before the write."""
     fixed = _CLAIM.pack(MAGIC, VERSION, number)
     return (fixed + _CRC.pack(crc32c(fixed))).ljust(SLOT_BYTES, b"\0")
 
 
 def _decode(path: str, slot: bytes) -> int:
-    """Return the group commit recorded in a slot, or 0 if the slot is empty, torn or damaged."""
+    """Return the group commit number stored in `slot`, one of the two pages of the file at `path`,
+    or 0 if that page is empty, torn or damaged."""
     if len(slot) < _CLAIM.size + _CRC.size:
         return 0
     magic, version, number = _CLAIM.unpack_from(slot)

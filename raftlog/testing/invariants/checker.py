@@ -1,8 +1,8 @@
-"""The invariants, checked after every step of a simulation for the replica that took it.
+"""Checks Raft's invariants during a simulation, each time that a replica does something.
 
-The checker sees a replica at three moments: after every input to its core (`observed`), for every
-Ready before it is carried out (`decided`), and at the end of the engine's pass (`settled`). State
-that spans replicas and incarnations is in `RunHistory` and `Promises`.
+The checker sees a replica at three moments: after every input to its Raft core (`observed`), before
+each Ready (the core's output) is carried out (`decided`), and at the end of each iteration of the
+event loop (`settled`). State that spans replicas and restarts is in `RunHistory` and `Promises`.
 """
 
 from __future__ import annotations
@@ -47,7 +47,8 @@ class CheckedReplica(Protocol):
 
     @property
     def next_offset(self) -> int:
-        """The next offset that the state machine expects."""
+        """The log offset at which the replica's state machine expects the next applied entry to
+        begin."""
 
 
 class CheckedState:
@@ -79,7 +80,8 @@ class InvariantChecker:
     """Checks the invariants of one group, over all its replicas."""
 
     def __init__(self, probes: Counter[str], directories: Mapping[ReplicaId, DirectoryModel]):
-        """`probes` counts how often each rare code path was taken."""
+        """Create the checker of one simulated Raft group. `probes` counts how often each rare code
+        path was taken, and `directories` models what each replica's disk must hold."""
         self.history = RunHistory()
         self.promises = Promises(self.history)
         self.probes = probes
@@ -88,8 +90,8 @@ class InvariantChecker:
     # ------------------------------------------------------------------------------- moments
 
     def started(self, subject: CheckedReplica) -> None:
-        """Check the term and vote that a restarted replica has recovered, and reset its checked
-        state."""
+        """Check the term and vote that a restarted replica has recovered, and forget what the
+        checker saw of it before the restart."""
         self.promises.restarted(subject.id, subject.directory.visible.hard_state)
         subject.seen = seen = CheckedState()
         seen.commit = subject.directory.visible.meta.position.index
@@ -257,7 +259,8 @@ class InvariantChecker:
                 )
 
     def _complete(self, subject: CheckedReplica) -> None:
-        """Check leader completeness (Raft paper, 5.4): it has all entries committed in lower terms.
+        """Check leader completeness (Raft paper, 5.4): the new leader `subject` has all entries
+        that were committed in lower terms.
 
         Only the last such entry is compared; log matching, checked when entries are written,
         extends this to all. Entries of later terms do not count, because votes may arrive late,

@@ -33,7 +33,8 @@ class Change(NamedTuple):
     """One atomic change of a replica's log or hard state: a crash keeps all of it or none."""
 
     number: int
-    """The change is durable once the Ready with this number is reported as stored."""
+    """This numbers the Ready (the Raft core's output) that made the change. The change is durable
+    once that Ready is reported as stored."""
     install: SnapshotMeta | None = None
     """This snapshot from the leader replaces the whole log."""
     truncate_from: int = 0
@@ -62,7 +63,8 @@ class Image:
         return image
 
     def apply(self, change: Change) -> None:
-        """Apply one change, in the order that Ready prescribes."""
+        """Apply `change` to this model of a replica's storage, in the order that the Raft core
+        requires: a received snapshot first, then a truncation, new entries and the hard state."""
         if change.install is not None:
             self.meta = change.install
             self.entries = []
@@ -174,7 +176,8 @@ class DirectoryModel:
         self._in_flight.append(change)
 
     def stored(self, number: int) -> None:
-        """Mark the changes of Ready `number`, and of all earlier ones, as durable."""
+        """Mark as durable the writes of the Ready (the Raft core's output) with this `number`, and
+        those of all earlier ones."""
         while self._in_flight and self._in_flight[0].number <= number:
             self.durable.apply(self._in_flight.popleft())
 

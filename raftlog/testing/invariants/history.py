@@ -32,7 +32,8 @@ def verdict(error: Exception) -> str:
 
 
 class Fact(NamedTuple):
-    """The content of the entry at (index, term), which is the same in all logs."""
+    """What the checker remembers of the Raft entry with a given index and term. By log matching, it
+    must be the same in all logs."""
 
     previous_term: int
     kind: int
@@ -123,7 +124,8 @@ class RunHistory:
             self._commit_terms.append(leader_term)
 
     def check_committed(self, node: int, entries: Sequence[Entry]) -> None:
-        """Check a replica's committed entries against the record (Raft: state machine safety)."""
+        """Raise Violation unless the `entries` that `node` takes for committed equal those first
+        committed at their indexes (Raft: state machine safety)."""
         committed = self.committed
         if entries and entries[-1].index >= len(committed):
             raise Violation(
@@ -141,7 +143,8 @@ class RunHistory:
                 )
 
     def applied(self, node: int, index: int, digest: int, next_offset: int) -> None:
-        """Check that replicas have the same state at the same index, by entries or by snapshot."""
+        """Raise Violation unless the state machine of `node` equals that of every other replica
+        that has reached `index`, whether by applying entries or by restoring a snapshot."""
         known = self.digests.setdefault(index, (digest, next_offset))
         if known != (digest, next_offset):
             raise Violation(

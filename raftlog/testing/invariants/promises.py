@@ -72,7 +72,8 @@ class Promises:
             )
 
     def restarted(self, replica: ReplicaId, state: HardState) -> None:
-        """Check the recovered hard state against earlier promises."""
+        """Raise Violation if the term or vote that a replica has recovered contradicts a message
+        that it sent before its restart."""
         said = self._terms.get(replica, 0)
         if state.term < said:
             raise Violation(

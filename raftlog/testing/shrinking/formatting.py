@@ -1,4 +1,5 @@
-"""Formats messages, frames and Readies as one readable line each, for transcripts."""
+"""Formats Raft messages, other frames between nodes, and Readies (the Raft core's output) as
+readable lines, for the report on a failed simulation."""
 
 from __future__ import annotations
 
@@ -23,7 +24,7 @@ from raftlog.testing.simulation.machine import OPERATION
 from raftlog.types import Configuration, Entry, EntryKind, ReplicaId
 
 Naming = Callable[[ReplicaId], str]
-"""A function of this type returns the name that a transcript uses for a replica."""
+"""A function of this type returns the name under which a replica is printed, such as "n1"."""
 
 
 def by_node(replica: ReplicaId) -> str:
@@ -32,7 +33,8 @@ def by_node(replica: ReplicaId) -> str:
 
 
 def of_entry(item: Entry) -> str:
-    """Format an entry as index/term and its content; operations of the simulation by number."""
+    """Format a Raft entry as `index/term` and its content. A simulated client's write is shown by
+    its operation number."""
     return f"{item.index}/{item.term} {_content(item)}"
 
 
@@ -51,7 +53,7 @@ def of_members(configuration: Configuration, name: Naming) -> str:
 
 
 def of_message(message: Message) -> str:
-    """Format a Raft message as one line of a transcript."""
+    """Format a Raft message as one readable line."""
     if isinstance(message, VoteRequest):
         what = "pre-vote" if message.pre_vote else "vote"
         forced = " forced" if message.forced else ""
@@ -69,7 +71,8 @@ def of_message(message: Message) -> str:
 
 
 def of_frame(frame: memoryview) -> str:
-    """Format a frame between engines. Messages of other groups than the first have its number."""
+    """Format a frame that one node sends to another as one line. A Raft message gets the suffix
+    `group=N` unless it belongs to Raft group 1."""
     kind = frames.kind(frame)
     if kind == frames.RAFT:
         group, message = decode(frame)
@@ -89,8 +92,8 @@ def of_frame(frame: memoryview) -> str:
 
 
 def kind_of(text: str) -> str:
-    """Return the kind of a formatted message, such as "append": its leading words without numbers,
-    and its group."""
+    """Return the kind of a message that was formatted as `text`, such as "append": its leading
+    words up to the first that is not alphabetic, plus its `group=N` suffix, if any."""
     kind: list[str] = []
     words = text.split(" ")
     for word in words:
@@ -125,7 +128,8 @@ def _of_other(message: Message) -> str:
 
 
 def of_ready(ready: Ready, commit: int, name: Naming = by_node) -> list[str]:
-    """Format a Ready, without its messages, which are in the trace when they are delivered."""
+    """Format a Ready (the Raft core's output) as readable lines. Its messages are left out, because
+    they are printed when they are delivered."""
     lines = []
     if ready.soft_state is not None:
         soft = ready.soft_state

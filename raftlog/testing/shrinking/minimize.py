@@ -19,13 +19,13 @@ from raftlog.testing.shrinking.schedule import SETTINGS, EventSchedule, Schedule
 from raftlog.testing.simulation.options import SimOptions
 
 EVENTS_MAX = 600_000
-"""The search stops with its best result after replaying this many events, which takes about a
-minute."""
+"""The search for the fewest inputs that reproduce a simulation's failure stops, with its best
+result, after replaying this many inputs in total. That takes about a minute."""
 
 
 class Minimizer:
-    """A search for a shorter failing schedule. `schedule` is the shortest so far that breaks
-    `invariant`."""
+    """Searches for the fewest recorded inputs that reproduce a simulation's failure. `schedule` is
+    the shortest list so far that breaks `invariant`."""
 
     def __init__(
         self, schedule: EventSchedule, invariant: str, events_max: int = EVENTS_MAX
@@ -53,8 +53,8 @@ class Minimizer:
         return True
 
     def _holds_up(self, options: SimOptions, events: Sequence[ScheduleEvent]) -> bool:
-        """Replay these events. If they break the same invariant, adopt those that had an effect,
-        and return True."""
+        """Replay `events`. If they still reproduce the failure that is being minimized, keep those
+        that had an effect as the best result so far, and return True."""
         if self._left <= 0:
             return False
         self.replays += 1
@@ -91,7 +91,8 @@ class Minimizer:
                 size //= 2
 
     def _pass(self, size: int) -> bool:
-        """Try to remove each piece of `size` events; True if any was removed."""
+        """Try to remove each block of `size` consecutive inputs from the failing simulation, where
+        it still fails without them. Return whether any was removed."""
         before = len(self.schedule.events)
         start = 0
         while start < len(self.schedule.events):
@@ -112,7 +113,8 @@ class Minimizer:
             self._holds_up(options, events)
 
     def _without_draws(self) -> None:
-        """Use the shortest election time-outs wherever the invariant still breaks."""
+        """Replace the recorded random election timeouts by the shortest possible ones, wherever the
+        simulation still fails in the same way."""
         if not self._map(lambda event: event._replace(draws=())):
             self._one_by_one(lambda event: event._replace(draws=()))
 
@@ -121,7 +123,7 @@ class Minimizer:
             self._holds_up(options(self.schedule.options), self.schedule.events)
 
     def _simplify_times(self) -> None:
-        """Remove the timestamps of the schedule's events wherever the failure still occurs, so that
+        """Remove the timestamps of the recorded inputs wherever the simulation still fails, so that
         only timers advance the clocks. Round the others up to whole milliseconds if possible."""
         if self.schedule.options.timing.lease_reads:
             return  # leases rely on clocks that run alike, as they did in the run
@@ -141,7 +143,8 @@ class Minimizer:
             position += 1
 
     def _renumber(self) -> None:
-        """Renumber the clients' reads and writes from 1, to make the schedule easier to read."""
+        """Renumber the simulated clients' reads and writes from 1, to make the minimized list of
+        inputs easier to read."""
         numbers: dict[int, int] = {}
         for event in self.schedule.events:
             if event.word in ("write", "read"):
@@ -160,7 +163,8 @@ def _group(event: ScheduleEvent) -> tuple[str, int, int, str]:
 
 
 def _simpler(options: SimOptions) -> Iterator[Callable[[SimOptions], SimOptions]]:
-    """Yield functions that each move one option towards its default."""
+    """Yield functions that each simplify a simulation's options, by resetting one towards its
+    default."""
     usual, default = SimOptions(seed=0), Timing()
     yield lambda now: replace(now, nodes=min(3, now.nodes))
     for name in SETTINGS:

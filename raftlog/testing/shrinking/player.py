@@ -1,11 +1,13 @@
-"""Replays a schedule, or any part of one, with the same checker as a simulated run.
+"""Replays a schedule (the recorded inputs of a simulation), or any part of one, and checks the same
+invariants as the simulation.
 
 Events take no time, and nothing happens without an event. An event that is impossible at its place
 (a sync when nothing is being synced, a frame that was not sent) is skipped, and frames may be lost,
-repeated and reordered freely. So any part of a schedule is a possible run.
+repeated and reordered freely. So any part of a schedule is a possible execution.
 
-`deliver` refers to the frame with this text. If none was sent, it is the one `age` frames of its
-kind back, so that a schedule still works if removed events change terms and indexes.
+A `deliver` event names its frame by the frame's text. If none with that text was sent, it delivers
+the one `age` frames of its kind back, so that a schedule still works if removed events change terms
+and indexes.
 """
 
 from __future__ import annotations
@@ -45,8 +47,8 @@ class _Node(SimNode):
 
 
 class _Replica(SimReplica):
-    """A replica that writes each Ready (the Raft core's output) to the readable transcript of the
-    replay."""
+    """A simulated replica that prints each Ready (the Raft core's output) as readable lines while
+    recorded inputs are replayed."""
 
     reported_commit = 0
 
@@ -63,20 +65,24 @@ class _Replica(SimReplica):
 
 @dataclass(slots=True)
 class Played:
-    """The result of a replay."""
+    """The result of replaying a simulation's recorded inputs: the invariant that broke, if any, and
+    the inputs that had an effect."""
 
     invariant: str = ""
-    """This is the name of the invariant that broke, as in `FailedSeed`. It is empty if all held."""
+    """This names the invariant that the replayed inputs broke, or the type of the exception that
+    they caused. It is empty if all invariants held."""
     detail: str = ""
     events: list[ScheduleEvent] = field(default_factory=list)
-    """The events that had an effect, each `deliver` with the frame that it delivered."""
+    """These are the replayed inputs that had an effect. Each one that delivered a message is
+    updated to name the message that it really delivered."""
     traces: list[list[str]] = field(default_factory=list)
     """For each replayed event, this has the lines that describe its effects. They are filled in
     only if `play` was called with `tell=True`."""
 
 
 class Player(RaftWorld):
-    """Replays a schedule on a simulated cluster in which time stands still between events."""
+    """Replays a simulation's recorded inputs on a new simulated cluster, in which time stands still
+    between inputs."""
 
     process_type = SteppedProcess
     node_type = _Node
@@ -90,12 +96,13 @@ class Player(RaftWorld):
         super().__init__(options, self._stage, self._said, Trace(whole=False))
         self._trips: dict[int, ScheduleEvent] = {}
         self._current: list[ScheduleEvent] = []
-        """This holds the current event, preceded by the `trip` (a planned crash) that interrupted
-        it, if any."""
+        """This holds the recorded input that is being replayed, preceded by the planned crash (a
+        `trip` event) that interrupted it, if any."""
         self._found: list[Exception] = []
 
     def found(self, error: Exception) -> None:
-        """Raise `error` once the current event has been carried out."""
+        """Remember `error`, to fail with it once the recorded input that is being replayed has been
+        handled."""
         self._found.append(error)
 
     def crashed(self, node: SimNode) -> None:
@@ -126,8 +133,8 @@ class Player(RaftWorld):
         return played
 
     def _note(self, played: Played) -> None:
-        """Add the event that was just replayed to the result, with its transcript lines. A planned
-        crash (`trip`) that interrupted it is added before it, without lines."""
+        """Add the input that was just replayed to `played`, with the lines that describe its
+        effects. A planned crash (`trip`) that interrupted it is added before it, without lines."""
         for event in self._current:
             played.events.append(event)
             played.traces.append([])
@@ -147,7 +154,7 @@ class Player(RaftWorld):
     # --------------------------------------------------------------------------------- events
 
     def _step(self, event: ScheduleEvent) -> bool:
-        """Carry out one event; False if it had no effect."""
+        """Apply one recorded input to its simulated node, and return False if it had no effect."""
         node = self.nodes.get(event.node)
         if not isinstance(node, _Node) or node.lost or node.alive == (event.word == "start"):
             return False
@@ -335,6 +342,6 @@ class Player(RaftWorld):
 
 
 def play(schedule: EventSchedule, *, tell: bool = False) -> Played:
-    """Replay a schedule on a new cluster. With `tell`, the result includes each event's transcript
-    lines."""
+    """Replay a simulation's recorded inputs on a new cluster. With `tell`, the result includes
+    lines that describe each input's effects."""
     return Player(schedule.options, tell=tell).play(schedule.events)

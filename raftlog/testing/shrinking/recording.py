@@ -22,8 +22,8 @@ from raftlog.testing.simulation.replica import Answer, SimReplica
 from raftlog.types import ReplicaId
 
 _FIRST_READ = 1_000_000
-"""Reads have no number of their own. They are numbered from here, to keep them apart from
-writes."""
+"""Simulated clients number their writes, but not their reads. Recorded reads are numbered from this
+value on, to keep them apart from writes."""
 
 
 class _RecordingRandom(Random):
@@ -41,7 +41,8 @@ class _RecordingRandom(Random):
 
 
 class RecordedProcess(SimProcess):
-    """A process that records the events of its loop and its storage threads."""
+    """A simulated process that records when its timers fire, its disk jobs finish and its event
+    loop flushes, so that they can be replayed."""
 
     __slots__ = ("_since_us", "note")
 
@@ -53,11 +54,12 @@ class RecordedProcess(SimProcess):
 
     @property
     def clock_us(self) -> int:
-        """Time since the start of the run, by this process's clock."""
+        """Return the time since the start of the simulation, by this process's clock."""
         return self.now_us() - self._since_us
 
     def take_draws(self) -> tuple[int, ...]:
-        """The election time-outs drawn since the last call."""
+        """Return the random numbers that this process has drawn for Raft election timeouts since
+        the last call."""
         assert isinstance(self.random, _RecordingRandom)
         drawn = tuple(self.random.timeouts)
         self.random.timeouts.clear()
@@ -82,19 +84,22 @@ class RecordedProcess(SimProcess):
         then()
 
     def finish_pass(self) -> None:
-        """Like `SimProcess.finish_pass`, and records it."""
+        """Run the deferred callbacks at the end of an iteration of the event loop. If the loop
+        batches events, record that moment so that it can be replayed."""
         if self.pass_us:
             self.note("pass")
         super().finish_pass()
 
 
 class RecordedNode(SimNode):
-    """A node that adds its inputs to the cluster's record."""
+    """A simulated node that adds each input it gets to the simulation's list of recorded inputs, so
+    that they can be replayed."""
 
     cluster: RecordedCluster
     process: RecordedProcess
     _last = 0
-    """This is the position of the node's latest event in the cluster's record."""
+    """This is the position of the node's latest input in the list of all inputs that the simulation
+    has recorded."""
     _step = _call = 0
     """When the node's latest input was recorded, a planned crash was this many engine steps or disk
     calls away. 0 means that none was planned."""
@@ -197,7 +202,8 @@ class RecordedReplica(SimReplica):
 
 
 class RecordedCluster(RaftSimulation):
-    """Runs exactly like a `RaftSimulation` with the same options, and records it."""
+    """Runs exactly like an ordinary simulation with the same options, and records every input to
+    its nodes so that they can be replayed."""
 
     process_type = RecordedProcess
     node_type = RecordedNode

@@ -40,31 +40,33 @@ class ScheduleEvent(NamedTuple):
     its command does not use keep their defaults."""
 
     word: str
-    """The command, one of `WORDS`."""
+    """This names the kind of input, such as "deliver" or "crash". `WORDS` lists all kinds."""
     node: int
     at_us: int = 0
-    """The node's clock advances to this time. 0 leaves it unchanged, except that a tick advances it
-    to the next timer."""
+    """The node's clock advances to this time before it gets the input. 0 leaves the clock
+    unchanged, except that a `tick` input advances it to the node's next timer."""
     peer: int = 0
-    """The other node: the sender of a frame, the connected peer, or the target of a transfer."""
+    """This is the other node that the input involves: the sender of a message, a newly connected
+    peer, or the target of a leadership transfer."""
     message: str = ""
-    """This is the text of the frame to deliver, as `formatting` writes it. Any frame with this text
-    matches."""
+    """For an input that delivers a message, this is the message formatted as text. When the input
+    is replayed, any message sent with this text can be delivered."""
     age: int = 0
-    """This selects a substitute if the replay has sent no frame with the text `message`: the frame
-    of the same kind that was sent this many before the latest one."""
+    """This selects a substitute if, when recorded inputs are replayed, the message to deliver was
+    never sent: among the sent messages of its kind, the one this many before the latest."""
     number: int = 0
-    """This number identifies the client's read or write, as in `op5`."""
+    """For a simulated client's read or write, this is the operation's number, which is printed as
+    in `op5`."""
     group: int = 1
     span: int = 0
     voters: tuple[int, ...] = ()
     learners: tuple[int, ...] = ()
     draws: tuple[int, ...] = ()
-    """The core gets these random numbers for its election timeouts. Without them it gets the lowest
-    possible ones."""
+    """While it handles this input, the node's Raft core gets these random numbers for its election
+    timeouts. Without them it gets the lowest possible ones."""
     step: int = 0
-    """In a `trip` event (a crash in the middle of handling the next input), the process crashes
-    before this step of the engine."""
+    """In a `trip` event (a crash in the middle of handling the next input), the process crashes at
+    the crash point with this number, counted through the Raft engine's work on that input."""
     call: int = 0
     """In a `trip` event (a crash in the middle of handling the next input), the process crashes
     during the disk call with this number."""
@@ -107,7 +109,7 @@ _USUAL = ScheduleEvent("", 0)
 
 
 class EventSchedule(NamedTuple):
-    """The options of a cluster and the events of a run."""
+    """A replayable simulation: the cluster's options, and the inputs to its nodes in order."""
 
     options: SimOptions
     events: tuple[ScheduleEvent, ...]
@@ -117,8 +119,8 @@ class EventSchedule(NamedTuple):
 
 
 def opening(options: SimOptions) -> list[str]:
-    """Return the first lines of a schedule's text, which give the options and timing that differ
-    from the defaults."""
+    """Return the first lines of a file of recorded simulation inputs. They list the options and
+    Raft timings that differ from the defaults."""
     usual = SimOptions(seed=0)
     told = {name: getattr(options, name) for name in SETTINGS}
     group = [
@@ -138,7 +140,8 @@ def opening(options: SimOptions) -> list[str]:
 
 
 def command(event: ScheduleEvent) -> str:
-    """Format an event as a command line of a schedule."""
+    """Format one recorded input to a simulated node as a line of text, which `parse` can read
+    back."""
     who = f"n{event.node}"
     if event.word == "deliver":
         who = f"n{event.peer} {who}"
@@ -200,7 +203,8 @@ def parse(text: str) -> EventSchedule:
 
 
 def _commands(text: str) -> Iterator[tuple[int, str]]:
-    """The command lines with their numbers, without comments and traces."""
+    """Yield (line number, line) for each input in a file of recorded simulation inputs. Comments,
+    and the output shown below each line of dashes, are skipped."""
     told = False
     for number, line in enumerate(text.splitlines(), 1):
         if line == DASHES:

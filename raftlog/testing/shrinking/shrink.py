@@ -1,10 +1,11 @@
-"""Shrinks a failing seed: first the options of the run, then its schedule of inputs.
+"""Reduces a failed simulation to a minimal reproduction: first its options, then the inputs to its
+nodes.
 
-1. Options: faults are removed one by one, quality, timing and sizes are reset to their defaults,
-   and the fault phase is cut to the time of the failure, as long as the same invariant breaks.
-2. Schedule: the inputs to the replicas are recorded, and `minimize` finds the relevant ones. This
-   is not possible for invariants about a healed cluster, which are about events that did not
-   happen, nor if only the simulated cluster shows the failure.
+1. Options: faults are removed one by one, link quality, timing and sizes are reset to their
+   defaults, and faults stop at the time of the failure, as long as the same invariant breaks.
+2. Inputs: the inputs to the replicas are recorded as a *schedule*, and `minimize` finds the
+   relevant ones. This is not possible for liveness invariants, which are about events that did not
+   happen, nor if replaying the inputs does not show the failure.
 """
 
 from __future__ import annotations
@@ -30,7 +31,8 @@ from raftlog.testing.simulation.options import SECOND_US, SimOptions
 from raftlog.testing.simulation.runner import FailedSeed, replay_command
 
 RUNS_MAX = 200
-"""Shrinking the options stops after this many simulated runs."""
+"""The search for the simplest options that reproduce a failure stops after this many
+simulations."""
 PLAIN = (
     "pass_us",
     "drift_ppm",
@@ -51,23 +53,28 @@ Change = Callable[[SimOptions], SimOptions]
 
 @dataclass(frozen=True, slots=True)
 class Shrunk:
-    """A failure after shrinking."""
+    """The minimal reproduction of a failed simulation: its simplest options and, if possible, the
+    fewest inputs that still cause the failure."""
 
     options: SimOptions
     schedule: EventSchedule | None
-    """The minimal schedule; None if only the options could be shrunk."""
+    """These are the fewest inputs found that reproduce the simulation's failure. It is None if only
+    the options could be simplified."""
     events: int
-    """Number of events in the schedule; 0 without one."""
+    """This many inputs remain in the minimal reproduction, or 0 if only the simulation's options
+    could be simplified."""
     recorded: int
-    """Number of recorded inputs before shrinking."""
+    """The failing simulation had this many inputs before they were minimized."""
     runs: int
     replays: int
     text: str
-    """The output of `--save`: comments and, if there is a schedule, its transcript."""
+    """This is the minimal reproduction as `--save` writes it: comments and, if the inputs could be
+    minimized, each input with its effects."""
 
 
 def shrink(options: SimOptions, failure: FailedSeed) -> Shrunk:
-    """Shrink the run of `options`, which ended with `failure`. Deterministic."""
+    """Reduce the simulation with `options`, which ended with `failure`, to a minimal reproduction.
+    The result is deterministic."""
     search = _Search(options, failure.invariant)
     search.run()
     recorded, minimizer, why = _schedule(search.options, failure.invariant)
@@ -105,7 +112,8 @@ class _Search:
         self._invariant = invariant
 
     def run(self) -> None:
-        """Try all changes until none succeeds any more, or until RUNS_MAX."""
+        """Keep simplifying the simulation's options while the same invariant still breaks, until no
+        simplification is left or RUNS_MAX simulations have run."""
         self._try(lambda now: now)
         before = None
         while before != self.options:
@@ -202,7 +210,8 @@ def _schedule(options: SimOptions, invariant: str) -> tuple[int, Minimizer | Non
 
 
 def transcript(schedule: EventSchedule) -> list[str]:
-    """Replay a schedule, and return its text: blocks of commands, each followed by its trace."""
+    """Replay a simulation's recorded inputs, and return them as lines of text: blocks of inputs,
+    each followed by a description of its effects."""
     played = play(schedule, tell=True)
     lines = opening(schedule.options)
     for block in _blocks(played):

@@ -19,8 +19,8 @@ Job = tuple[Callable[[], object], Callable[[BaseException | None], None]]
 
 
 class FixedDraws(Random):
-    """A source of random numbers that returns those recorded in a schedule's event, and then the
-    lowest possible ones."""
+    """A stand-in for Random while a recorded simulation is replayed. It returns the numbers that
+    were recorded with the current input, and then the lowest possible ones."""
 
     def __init__(self, timeouts: tuple[int, ...]) -> None:
         super().__init__(0)
@@ -40,13 +40,13 @@ class SteppedReactor(VirtualReactor):
 
     clock_us: int
     draws: tuple[int, ...]
-    """The next process to start gets `clock_us` as its clock, and `draws` as its first random
-    numbers."""
+    """The next simulated process to start gets `clock_us` as its clock's time, and `draws` as its
+    first random numbers."""
 
 
 class SteppedProcess(SimProcess):
-    """A process for replays. Its clock, timers and storage threads advance only when the schedule
-    says so."""
+    """A simulated process for replaying recorded inputs. Its clock advances, its timers fire and
+    its disk jobs finish only when an input says so."""
 
     __slots__ = ("_sequence", "_timers", "clock_us", "draws", "jobs")
 
@@ -55,7 +55,8 @@ class SteppedProcess(SimProcess):
         super().__init__(reactor, name, self.draws, 0, 0, no_latency)
         self.clock_us = reactor.clock_us
         self.jobs: tuple[list[Job], list[Job]] = ([], [])
-        """Pending jobs of the storage thread, and of the background thread."""
+        """These are two queues of unfinished blocking jobs: those of the thread that syncs the
+        write-ahead log, and those of the background thread."""
         self._timers: list[tuple[int, int, VirtualTimer]] = []
         self._sequence = 0
 
@@ -99,7 +100,8 @@ class SteppedProcess(SimProcess):
 
 
 class RecordingNetwork(VirtualNetwork[Packet]):
-    """A network that keeps every frame ever sent, by link."""
+    """A simulated network that stores every message sent, by sender and receiver, so that a
+    recorded input can deliver it at any later time."""
 
     def __init__(self, reactor: VirtualReactor) -> None:
         super().__init__(reactor, Random(0))
@@ -112,11 +114,11 @@ class RecordingNetwork(VirtualNetwork[Packet]):
         self.kinds.setdefault((sender, target, kind_of(text)), []).append(text)
 
     def find(self, event: ScheduleEvent) -> tuple[str, int, memoryview] | None:
-        """Find the frame that a recorded `deliver` event stands for, among those sent during the
-        replay.
+        """Find the message that the recorded input `event` delivers, among those that the nodes
+        have sent since replaying began.
 
-        Return its text, its age (how many frames of its kind were sent after it) and its bytes, or
-        None if there is no such frame.
+        Return its text, its age (how many messages of its kind were sent after it) and its bytes,
+        or None if there is no such message.
         """
         said = self.said.get((event.peer, event.node), {})
         kind = self.kinds.get((event.peer, event.node, kind_of(event.message)), [])
@@ -131,5 +133,6 @@ class RecordingNetwork(VirtualNetwork[Packet]):
 
 
 def no_latency(random: Random, background: bool) -> int:
-    """Return 0, because in a replay the schedule's events decide when storage jobs complete."""
+    """Return a disk latency of 0, because recorded inputs, and not time, decide when disk jobs
+    complete while a simulation is replayed."""
     return 0

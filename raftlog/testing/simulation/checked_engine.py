@@ -126,7 +126,8 @@ class WatchedEngine(Engine):
         return group
 
     def flush(self) -> None:
-        """Like `Engine.flush`, and then checks that core, log and state machine agree."""
+        """Carry out the Raft groups' pending writes and messages, and then check that each
+        replica's Raft core, log and state machine agree."""
         super().flush()
         for group in self.groups.values():
             replica: Any = group.app

@@ -24,7 +24,8 @@ from raftlog.testing.simulation.options import SECOND_US, SimOptions
 from raftlog.testing.simulation.trace import Trace
 
 CONVERGE_WITHIN_US = 10 * SECOND_US
-"""A healed cluster must have leaders, commit and agree within this time."""
+"""Once all faults are repaired, the simulated cluster must elect leaders, commit and agree within
+this time."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,18 +34,19 @@ class SeedResult:
 
     seed: int
     events: int
-    """Number of callbacks run."""
+    """The simulation's event loop ran this many callbacks."""
     simulated_us: int
     commit: int
-    """Number of committed entries, in all groups."""
+    """This many entries were committed, summed over all Raft groups."""
     terms: int
-    """Number of terms with a leader, in all groups."""
+    """This many Raft terms had a leader, summed over all Raft groups."""
     operations: Counter[str]
     probes: Counter[str]
 
 
 class RaftSimulation(RaftWorld):
-    """The simulated cluster of one seed."""
+    """Simulates a Raft cluster under client load and faults, with every random choice determined by
+    one seed."""
 
     def __init__(self, options: SimOptions, *, whole_trace: bool = False) -> None:
         reactor = VirtualReactor(options.seed)
@@ -60,7 +62,7 @@ class RaftSimulation(RaftWorld):
             group.open_to_clients()
 
     def found(self, error: Exception) -> None:
-        """End the run with `error` after the current callback."""
+        """Fail the simulation with `error` once the current callback has returned."""
 
         def end() -> None:
             raise error
@@ -86,7 +88,8 @@ class RaftSimulation(RaftWorld):
     # ------------------------------------------------------------------------------------- run
 
     def run(self) -> SeedResult:
-        """Run the fault phase, the healing and the final check; raises Violation.
+        """Run the simulation: inject faults, repair them all, and check that the cluster recovers.
+        Raise Violation if an invariant breaks.
 
         Garbage collection is disabled meanwhile, because it took a sixth of the time.
         """

@@ -1,4 +1,5 @@
-"""The connections between nodes. They are made when both are reachable, and end with a process."""
+"""Simulates the connections between nodes. Two nodes connect when they can reach each other, and
+the connection ends when either process does."""
 
 from __future__ import annotations
 

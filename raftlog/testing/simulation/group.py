@@ -1,4 +1,5 @@
-"""One simulated group: its replicas, its checker, its clients and their operations."""
+"""Simulates one Raft group: its replicas, the checker of its invariants, and clients that read and
+write."""
 
 from __future__ import annotations
 
@@ -18,11 +19,13 @@ from raftlog.testing.simulation.workload import OperationHistory, SimOperation, 
 from raftlog.types import ReplicaId
 
 CHUNK_TRIP_US = 5_000
-"""Time to send a snapshot chunk on a healed network, get the answer and read the next one."""
+"""This is the time allowed, once all faults have ended, to send a snapshot chunk, get the answer
+and read the next chunk."""
 TIMEOUT_US = SECOND_US
 RETRY_US = 20_000
 WANDER = 0.05
-"""Probability of asking a random replica instead of the known leader, to find deposed leaders."""
+"""With this probability a simulated client asks a random replica instead of the known leader, so
+that deposed leaders get requests too."""
 WANDER_READING = 0.3
 
 
@@ -45,7 +48,8 @@ class SimGroup:
         self.clients: list[SimGroupClient] = []
 
     def note(self, node: int, word: str, *details: object) -> None:
-        """Add to the trace, with the group's number unless it is the first group."""
+        """Add an event named `word` to the simulation's event log, with this Raft group's id unless
+        that is 1."""
         self.cluster.note(node, word if self.id == 1 else f"{word}/{self.id}", *details)
 
     def open_to_clients(self) -> None:
@@ -95,8 +99,8 @@ class SimGroup:
 
     @property
     def served(self) -> bool:
-        """Whether the Raft group has acknowledged a write since `serves` started the final test
-        client."""
+        """Whether the Raft group has acknowledged a write since the simulation, after ending all
+        faults, started a client to test that (`serves`)."""
         return self._written > self._before
 
     @property
@@ -112,7 +116,8 @@ class SimGroup:
         )
 
     def members(self) -> list[SimReplica]:
-        """The replicas in the leader's configuration that can run; empty without a leader."""
+        """Return the replicas in the leader's configuration, except those that damage has stopped
+        for good. The list is empty if there is no leader."""
         leader = self.leader()
         if leader is None:
             return []
@@ -137,7 +142,8 @@ class SimGroup:
         self.client_history.judge(self.members()[0].machine.operations)
 
     def state(self) -> str:
-        """The state of all replicas as text, for a group that got stuck."""
+        """Return each replica's role, term and log indexes as text, for the report on a Raft group
+        that makes no progress."""
         return f"group {self.id}, committed {self.checker.history.commit}: " + "; ".join(
             f"n{r.id.node} {r.node.role.name}@{r.node.term} commit={r.node.commit}"
             f" last={r.node.last_index} applied={r.applied}"
@@ -228,5 +234,6 @@ class SimGroupClient:
 
 
 def totals(groups: list[SimGroup]) -> Counter[str]:
-    """Number of operations by outcome, over all groups."""
+    """Count the simulated clients' operations by outcome (ok, fail or info, as in Jepsen), over all
+    `groups`."""
     return sum((group.client_history.counts for group in groups), Counter())

@@ -31,7 +31,8 @@ LINK_US = (50, 200)
 """While the fault that tests leader leases runs, packets are delayed by a time in this range. Those
 to the old leader may be delayed further."""
 ROUND_TRIP_US = 5_000
-"""Time to request a vote, make it durable and answer it, unless disks are slow."""
+"""This is the time to request a Raft vote, make it durable and answer the request, unless disks are
+slow."""
 
 IN_TIME = "leader elected within a round trip after a lease"
 """This names the coverage counter for elections that followed the end of the old leader's lease so
@@ -117,7 +118,8 @@ class LeaseAttack:
                 self._group.cluster.network.cut(leader.id.node, node)
 
     def _isolate(self, leader: SimReplica) -> None:
-        """Isolate the leader, before it can learn of its successor."""
+        """Cut the network between `leader` and all other nodes, so that it cannot learn that they
+        elect a new leader."""
         if self._leader is leader:
             self._group.cluster.network.isolate(leader.id.node, self._group.cluster.by_node)
 
@@ -140,7 +142,8 @@ class LeaseAttack:
         self._after(STEP_US, lambda: self._press(leader))
 
     def _campaign(self, leader: SimReplica) -> None:
-        """Let the replica with the longest log campaign, unless it does already."""
+        """Make the running voter with the most up-to-date log, other than `leader`, start an
+        election unless it is a candidate or leader already."""
         voters = [self._group.replicas[voter] for voter in leader.node.configuration.voters]
         able = [r for r in voters if r is not leader and r.alive and not r.process.paused]
         usurper = max(able, key=lambda r: (r.node.last_term, r.node.last_index), default=None)
@@ -189,7 +192,8 @@ class LeaseAttack:
         return int(self._random.random() * most_us)
 
     def _trusts(self, leader: SimReplica) -> bool:
-        """True while the old leader answers reads by its lease."""
+        """Return whether the Raft lease of `leader` is still valid by its own clock, so that it
+        answers reads without asking its followers."""
         return leader.process.now_us() < leader.node.lease_until_us
 
     def _failed(self, leader: SimReplica) -> bool:

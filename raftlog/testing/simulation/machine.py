@@ -17,11 +17,13 @@ OPERATION = Struct(">QB")
 """The header of a command: the id of its operation, and the number of items it adds."""
 _DIGEST = Struct(">I")
 SLICE = 50
-"""A snapshot is produced in slices of this many list items."""
+"""The simulated state machine, an append-only list, writes its snapshot in pieces of this many
+items."""
 
 
 class SimMachine:
-    """A `StateMachine` with a list of operations. Offset n was written by `operations[n]`."""
+    """The state machine that simulations replicate: an append-only list. Item n of `operations` is
+    the id of the client operation that wrote offset n."""
 
     __slots__ = ("digest", "operations")
 
@@ -31,7 +33,8 @@ class SimMachine:
         self.operations = array("Q")
 
     def apply(self, command: bytes, position: LogPosition) -> int:
-        """Append to the list; returns the first new offset."""
+        """Append the items that `command` writes to the replicated list, and return the offset of
+        the first."""
         operation, span = OPERATION.unpack_from(command)
         base = len(self.operations)
         self.digest = crc32(command, self.digest)
@@ -39,8 +42,8 @@ class SimMachine:
         return base
 
     def snapshot(self) -> Iterator[bytes]:
-        """Yield the digest, and then the list in slices. No copy is needed, because existing items
-        never change."""
+        """Yield a snapshot: the checksum of all applied commands, and then the replicated list in
+        pieces. No copy is needed, because existing items never change."""
         operations, count = self.operations, len(self.operations)
         yield _DIGEST.pack(self.digest)
         for at in range(0, count, SLICE):

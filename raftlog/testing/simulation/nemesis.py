@@ -32,7 +32,8 @@ NEED_TWO = ("partition", "one_way", "transfer", "flapping")
 
 
 class SimNemesis:
-    """Injects the faults chosen by a run's options."""
+    """Injects faults into a simulated cluster at random times, like a Jepsen nemesis. The
+    simulation's options choose the kinds of faults."""
 
     def __init__(
         self, cluster: RaftWorld, restart: Callable[[SimNode], None], random: Random

@@ -1,4 +1,5 @@
-"""The nodes of a run: each is a disk, and the process that runs the production engine on it."""
+"""The nodes of a simulated cluster. Each has a virtual disk, and a virtual process that runs the
+production Raft engine on it."""
 
 from __future__ import annotations
 
@@ -42,10 +43,11 @@ class SimNode:
         self.process: SimProcess
         self.engine: WatchedEngine
         self.replicas: dict[int, SimReplica] = {}
-        """The replicas of the newest incarnation, by group."""
+        """This maps each Raft group's id to its replica in the node's most recently started
+        process."""
         self.crash_in = 0
-        """The process crashes after this many more steps of the engine. 0 means that no crash is
-        planned."""
+        """The process crashes when the Raft engine has passed this many more crash points (places
+        in its work at which a crash can be injected). 0 means that no crash is planned."""
         self.damaged = self._rot_due = False
         """`damaged` is True once the node's disk was corrupted on purpose. The node may then refuse
         its data, but must never accept the damage."""
@@ -162,7 +164,8 @@ class SimNode:
         return 1 + self.incarnation
 
     def stop(self) -> None:
-        """End the process now; `fate` decides which data is lost."""
+        """Crash the node's process now. A seed (`fate`) decides whether the power fails too, and
+        which unsynced data is lost then."""
         cluster, fate = self.cluster, self.fate()
         cluster.note(self.id.node, "crash", fate)
         self._note_crash()
@@ -263,14 +266,16 @@ class SimNode:
         self.disk.cut_at_call = self.disk.calls + calls
 
     def fail_disk(self, random: Random) -> None:
-        """Let a sync or a write fail soon. That must end the process even if a retry would work."""
+        """Make one of the node's next three disk syncs or writes fail. The process must then exit,
+        even if a retry would work."""
         if random.random() < 0.7:
             self.disk.fail_sync(random.randint(1, 3))
         else:
             self.disk.fail_write(random.randint(1, 3))
 
     def fill_disk(self, random: Random) -> None:
-        """Leave little or no space, so that writes which extend a file fail, often partly done."""
+        """Leave little or no free space on the node's disk, so that writes which extend a file
+        fail, often partly done."""
         self.disk.capacity_bytes = self.disk.root.used_bytes() + random.choice(SPACE_LEFT_BYTES)
 
     def empty_disk(self) -> None:
@@ -308,7 +313,8 @@ class SimNode:
 
 
 class RaftWorld(Environment):
-    """The nodes, groups and network of a run. Subclasses decide which events happen."""
+    """The nodes, Raft groups and network of a simulated cluster. Subclasses decide which events
+    happen: random ones, or those recorded earlier."""
 
     process_type = SimProcess
     node_type = SimNode

@@ -31,7 +31,8 @@ class Operator:
         self._careful = False
 
     def begin(self) -> None:
-        """Draw new members and start the change, unless one is in progress."""
+        """Choose a random set of members for the Raft group, and start the membership change to it,
+        unless one is in progress."""
         if self._aim:
             return
         everyone = list(self._group.directories)

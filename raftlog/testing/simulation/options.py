@@ -1,7 +1,8 @@
-"""The options of a run, drawn from its seed. Swarm testing: each seed has a subset of the faults.
+"""The options of one simulation, which are drawn from its random seed. Each seed enables only some
+kinds of faults (swarm testing).
 
-One run with all faults explores less than many runs with a few faults each: with a crash every 100
-ms no entry gets far enough to be lost (Groce et al., "Swarm Testing", 2012).
+One simulation with all faults explores less than many with a few faults each: with a crash every
+100 ms no entry gets far enough to be lost (Groce et al., "Swarm Testing", 2012).
 """
 
 from __future__ import annotations
@@ -72,30 +73,32 @@ class SimOptions:
 
     seed: int
     nodes: int = 3
-    """Number of initial voters."""
+    """The simulated cluster starts with this many voters."""
     spares: int = 0
-    """Number of nodes that are not members at first."""
+    """This many further nodes are not members at first, and can be added by a membership change."""
     groups: int = 1
-    """Number of groups. Each has a replica on every node; the first has most of the clients."""
+    """The simulation has this many Raft groups. Each has a replica on every node, and the first has
+    most of the clients."""
     fault_phase_us: int = 10 * SECOND_US
-    """Duration of the fault phase; healing and convergence follow."""
+    """Faults are injected for this long. Then all are repaired, and the replicas must converge."""
     writes_per_s: int = 100
     clients: int = 6
     read_share: float = 0.2
     payload_bytes: int = 16
     faults: tuple[str, ...] = ()
     fault_every_us: int = 600_000
-    """Mean time between faults."""
+    """This is the mean time between two injected faults."""
     quality: LinkQuality = LinkQuality()
     timing: Timing = Timing()
     pass_us: int = 0
-    """The event loop collects events for up to this long before the engine flushes. With 0 it
-    flushes after each event."""
+    """A node's event loop collects events for up to this long before the Raft engine flushes the
+    resulting writes and messages. With 0 it flushes after each event."""
     snapshot_every: int = 0
-    """Take a snapshot when this many entries have been applied since the last; 0: never."""
+    """A replica takes a snapshot after applying this many entries since its last one. With 0 it
+    never does."""
     chunk_bytes: int = 1024
     drift_ppm: int = 0
-    """Clocks run fast or slow by up to this much."""
+    """The nodes' clocks run fast or slow by up to this many parts per million."""
     sync_max_us: int = 400
     inline_sync_below_us: int = 0
     part_bytes: int = 16_384
@@ -107,7 +110,8 @@ class SimOptions:
 
     @staticmethod
     def draw(seed: int, *, seconds: float = 10) -> SimOptions:
-        """Return the random options that belong to `seed`, with a fault phase of `seconds`."""
+        """Return the simulation options that `seed` chooses at random, with faults injected for
+        `seconds` of virtual time."""
         random = Random(f"options/{seed}")
         chosen = random.sample(FAULTS, random.randint(0, 7))
         quick = random.random() < 0.5

@@ -1,4 +1,5 @@
-"""Command-line options that override the options drawn from a seed.
+"""Defines the command-line arguments that override the options which a simulation draws from its
+random seed.
 
 Every field of `SimOptions` has an argument of its name; `--quality` and `--timing` take a list of
 fields. `arguments` and `override` are inverse to each other.
@@ -26,7 +27,8 @@ listed get their defaults, instead of the random values chosen by the seed."""
 
 
 def count(text: str) -> int:
-    """Parse a number of at least 1, because an empty run would pass and prove nothing."""
+    """Parse a command-line count, which must be at least 1: simulating nothing would pass and prove
+    nothing."""
     number = int(text)
     if number < 1:
         raise argparse.ArgumentTypeError(f"{text}: at least 1 is required")
@@ -55,7 +57,8 @@ def add_to(parser: argparse.ArgumentParser) -> None:
 
 
 def override(options: SimOptions, given: argparse.Namespace) -> SimOptions:
-    """`options` with the given arguments applied; ValueError for an invalid one."""
+    """Return the simulation's `options`, overridden by the command-line arguments `given`. Raise
+    ValueError for an invalid argument."""
     changed: dict[str, Any] = {}
     for name in NAMES:
         text = getattr(given, name)
@@ -68,7 +71,8 @@ def override(options: SimOptions, given: argparse.Namespace) -> SimOptions:
 
 
 def _checked(options: SimOptions) -> SimOptions:
-    """Return `options`, or raise ValueError if no run is possible with them."""
+    """Return `options`, or raise ValueError if they cannot be simulated, for example because they
+    name an unknown fault."""
     known = ALL_FAULTS
     unknown = [fault for fault in options.faults if fault not in known]
     if unknown:
@@ -82,7 +86,8 @@ def _checked(options: SimOptions) -> SimOptions:
 
 
 def overridden(given: argparse.Namespace) -> bool:
-    """Return whether the command line overrides any of the options that a seed draws."""
+    """Return whether the command line overrides any of the options that a simulation otherwise
+    draws from its random seed."""
     return any(getattr(given, name) is not None for name in NAMES)
 
 

@@ -1,4 +1,5 @@
-"""A simulated process that may end at any step, and whose loop may run late."""
+"""Simulates a process that can crash in the middle of a callback, and whose event loop may handle
+events in delayed batches."""
 
 from __future__ import annotations
 
@@ -30,7 +31,8 @@ class SimProcess(VirtualProcess):
 
     crashed: Callback
     pass_us: int
-    """How long the loop collects events before it runs deferred callbacks; 0: after every event."""
+    """The simulated event loop collects events for this long before it runs the callbacks deferred
+    with `call_soon`. With 0 it runs them after every event."""
 
     def __init__(self, *settings: Any) -> None:
         super().__init__(*settings)
@@ -45,7 +47,8 @@ class SimProcess(VirtualProcess):
             self._post(self._reactor._now + wait_us, self.finish_pass)
 
     def finish_pass(self) -> None:
-        """Run the deferred callbacks."""
+        """End an iteration of the simulated event loop by running the callbacks that were deferred
+        with `call_soon`."""
         callbacks, self._soon = self._soon, []
         for callback in callbacks:
             callback()

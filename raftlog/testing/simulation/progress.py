@@ -56,7 +56,8 @@ class SweepProgress:
             )
 
     def save(self) -> None:
-        """Save the totals. The first `summary.seeds` seeds are done, and their invariants held."""
+        """Write the totals to the progress file, atomically. A resumed simulation takes the first
+        `summary.seeds` seeds as done, with all invariants intact."""
         kept: dict[str, Any] = {"format": FORMAT, "sweep": self._sweep}
         kept |= {name: getattr(self.summary, name) for name in NUMBERS}
         kept |= {name: dict(sorted(getattr(self.summary, name).items())) for name in COUNTERS}

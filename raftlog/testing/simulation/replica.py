@@ -1,4 +1,5 @@
-"""One replica on a simulated node: the production `MachineReplica`, observed by the checker."""
+"""Runs the production code of a Raft replica on a simulated node, and reports what it does to the
+invariant checker."""
 
 from __future__ import annotations
 
@@ -81,7 +82,8 @@ class SimReplica(MachineReplica[int]):
         self._probes = home.checker.probes
         self._decided = False
         self.trouble: Exception | None = None
-        """An error to raise when the next entry is applied."""
+        """The state machine raises this injected error when it applies the next entry. It is None
+        if no such fault is planned."""
 
     @property
     def node(self) -> Node:
@@ -100,23 +102,26 @@ class SimReplica(MachineReplica[int]):
 
     @property
     def digest(self) -> int:
-        """A digest of the state machine's state."""
+        """A checksum over all commands that the state machine has applied, by which replicas are
+        compared."""
         return self.machine.digest
 
     @property
     def next_offset(self) -> int:
-        """Return the length of the state machine's list, which is the next offset because offsets
-        have no gaps."""
+        """Return the offset at which the next write will land. The simulated state machine is an
+        append-only list, so that is its length."""
         return len(self.machine.operations)
 
     def note(self, word: str, *details: object) -> None:
-        """Add an event of this replica to the run's trace."""
+        """Add an event of this replica, named `word`, to the simulation's event log."""
         self.home.note(self.id.node, word, *details)
 
     # ------------------------------------------------------------------------------- requests
 
     def write(self, payload: bytes, span: int, answer: Answer) -> bool:
-        """Propose a write; False if refused: not the leader, overloaded, or disk full."""
+        """Propose a write that appends `span` items to the replicated list, and pass its outcome to
+        `answer`. Return False if the replica refuses it: it is not the leader, is overloaded, or
+        has a full disk."""
         if self.host.full:
             self._probes["refused: disk full"] += 1
             return False
@@ -160,7 +165,8 @@ class SimReplica(MachineReplica[int]):
         self.group.mark_dirty()
 
     def change(self, voters: tuple[ReplicaId, ...], learners: tuple[ReplicaId, ...]) -> None:
-        """Ask the leader to change the members; raises the core's errors."""
+        """Ask this replica, as the leader, to change the Raft group's voters and learners. The Raft
+        core raises an exception if it refuses."""
         self.group.change(voters, learners)
 
     def campaign(self) -> None:
@@ -211,8 +217,8 @@ class SimReplica(MachineReplica[int]):
                 self._probes["snapshot over a log that reaches it"] += 1
 
     def settled(self) -> None:
-        """Check that core, log and state machine agree, if the engine has carried out a Ready since
-        the last check."""
+        """Check that the replica's Raft core, log and state machine agree, if the engine has
+        carried out a Ready (the core's output) since the last check."""
         if self._decided and self.alive and self.group.pause.is_running:
             self._decided = False
             self._checker.settled(self)

@@ -1,6 +1,6 @@
-"""Runs one seed in detail, or many seeds with a summary.
+"""Runs the Raft simulation for one random seed in detail, or for many seeds with a summary.
 
-The report of a failure has the invariant, the last lines of the trace, and the command that
+The report of a failure has the broken invariant, the last events before it, and the command that
 reproduces it.
 """
 
@@ -29,10 +29,10 @@ class FailedSeed:
 
     seed: int
     invariant: str
-    """The name of the invariant, or the type of an exception from the code under test."""
+    """This names the invariant that broke, or the type of an exception from the code under test."""
     report: str
-    """The report has the error, the last lines of the trace, and the command that reproduces the
-    run."""
+    """This text for the user has the error, the simulation's last events, and the command that
+    reproduces the failure."""
 
 
 @dataclass(slots=True)
@@ -49,7 +49,7 @@ class Summary:
     failures: list[FailedSeed] = field(default_factory=list)
 
     def add(self, outcome: SeedResult | FailedSeed) -> None:
-        """Add the result of one seed."""
+        """Add the outcome of one seed's simulation to the totals, or to the list of failures."""
         self.seeds += 1
         if isinstance(outcome, FailedSeed):
             self.failures.append(outcome)
@@ -62,7 +62,8 @@ class Summary:
         self.probes += outcome.probes
 
     def lines(self) -> Iterator[str]:
-        """The result and a table of totals, as lines of text."""
+        """Yield the lines of the final report: whether every invariant held, and the totals over
+        all simulated seeds."""
         broken = [failed.seed for failed in self.failures]
         yield f"seed {broken[0]} broke an invariant" if broken else "every invariant held"
         yield f"{self.seeds} seeds, {self.simulated_us / 1e6:.0f} s simulated, {self.events} events"
@@ -72,12 +73,13 @@ class Summary:
 
 
 def replay_command(options: SimOptions) -> str:
-    """The command line that reproduces a run."""
+    """Return the command line that repeats the simulation with exactly these `options`."""
     return f"python -m raftlog.testing {' '.join(arguments(options))} --trace"
 
 
 def run_seed(options: SimOptions) -> SeedResult | FailedSeed:
-    """Run one seed to its end or to its first violation."""
+    """Simulate a Raft cluster with `options`, to the end or until an invariant breaks or an
+    exception is raised."""
     cluster = RaftSimulation(options)
     try:
         return cluster.run()
@@ -86,7 +88,8 @@ def run_seed(options: SimOptions) -> SeedResult | FailedSeed:
 
 
 def failure(cluster: RaftSimulation, error: Exception) -> FailedSeed:
-    """Describe the error that ended a run."""
+    """Build the report on a simulation that `error` has ended, with its last events and the command
+    that reproduces it."""
     options = cluster.options
     lines = [f"seed {options.seed} failed at {cluster.reactor.now_us()} us: {error!r}"]
     lines += [f"  {line}" for line in cluster.trace.lines(TRACE_LINES)]
@@ -104,9 +107,10 @@ def run_many(
     on_progress: Callable[[Summary], None] | None = None,
     summary: Summary | None = None,
 ) -> Summary:
-    """Run seeds in `processes` processes, in order; stops soon after the first failure.
+    """Simulate a Raft cluster for each of `seeds`, in order, in `processes` worker processes. Stop
+    soon after the first failure.
 
-    `summary` has the totals of earlier seeds, if any.
+    The results are added to `summary`, if given, which has the totals of earlier seeds.
     """
     summary = Summary() if summary is None else summary
     draws = (SimOptions.draw(seed, seconds=seconds) for seed in seeds)

@@ -1,7 +1,7 @@
-"""The events of a run, in order: cheap to record, and formatted only when read.
+"""Keeps a simulation's trace: its events in order, cheap to record, and formatted only when read.
 
-A trace has only times and values, no object addresses and no hashes, so that two runs of a seed
-give the same bytes under any PYTHONHASHSEED.
+A trace has only times and values, no object addresses and no hashes, so that two simulations of one
+seed give the same bytes under any PYTHONHASHSEED.
 """
 
 from __future__ import annotations
@@ -17,31 +17,33 @@ from raftlog.types import HardState, ReplicaId
 
 Event = tuple[object, ...]
 PLAIN = frozenset((int, str))
-"""Most values in events have these types, which `describe` formats without further checks."""
+"""Most values in a simulation's events have these types, and are formatted simply with `str`."""
 KEPT = 400
-"""A trace that is not `whole` keeps only this many of the latest events, for the report of a
-failure."""
+"""Unless a simulation is asked to keep all its events, it keeps only this many of the latest, for
+the report of a failure."""
 LINES_HASHED = 1000
 
 
 class Trace:
-    """The events of a simulated run, each a tuple of (time in microseconds, node, word,
-    details...)."""
+    """The event log of a simulation. Each event is a tuple of (time in microseconds, node, event
+    name, details...)."""
 
     __slots__ = ("_events", "add")
 
     def __init__(self, *, whole: bool) -> None:
         self._events: deque[Event] = deque(maxlen=None if whole else KEPT)
         self.add = self._events.append
-        """Records one event: a tuple of time, node (-1: the simulation), word and details."""
+        """Call this to record one event: a tuple of time, node (-1 for the simulation itself),
+        event name and details."""
 
     def lines(self, last: int | None = None) -> Iterator[str]:
-        """The events as text, all kept ones or the `last` few."""
+        """Return the simulation's recorded events as lines of text, or only the `last` few."""
         start = 0 if last is None else max(0, len(self._events) - last)
         return map(line, islice(self._events, start, None))
 
     def digest(self) -> str:
-        """Return the SHA-256 of all kept lines, by which two runs can be compared."""
+        """Return the SHA-256 of the recorded events as text, by which two simulations can be
+        compared."""
         digest = sha256()
         lines = self.lines()
         while some := list(islice(lines, LINES_HASHED)):
@@ -57,7 +59,8 @@ def line(event: Event) -> str:
 
 
 def describe(value: object) -> str:
-    """Format a value of a trace, short and unambiguous."""
+    """Format a detail of a simulation's event, such as a Raft message or a replica id, as short and
+    unambiguous text."""
     if type(value) in PLAIN:
         return str(value)
     if isinstance(value, ReplicaId):

@@ -35,7 +35,8 @@ class SimOperation:
 
 
 class OperationHistory:
-    """The history of all operations of a run, with their outcomes."""
+    """Records the simulated clients' reads and writes with their outcomes, and checks that they are
+    linearizable."""
 
     def __init__(self) -> None:
         self.operations: dict[int, SimOperation] = {}
@@ -105,5 +106,6 @@ class OperationHistory:
 
 
 def command(operation: SimOperation, size: int) -> bytes:
-    """The command of a write, padded to at least `size` bytes."""
+    """Encode a simulated client's write as a command for the state machine, padded to at least
+    `size` bytes."""
     return OPERATION.pack(operation.id, operation.span).ljust(size, b".")
