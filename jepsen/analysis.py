@@ -20,7 +20,8 @@ from jepsen.reports.report import report
 from jepsen.workloads import WORKLOADS, judging
 
 SYSTEM: Final = "analyzed"
-"""The results of an analyzed file have this in place of the name of a system."""
+"""When a history file is checked by `quorate jepsen analyze`, the stored results give this word as
+the name of the system under test, which is not known."""
 
 
 class AnalysisOptions(NamedTuple):
@@ -41,8 +42,8 @@ class Checker(NamedTuple):
 
 
 def _is_keyed(history: Iterable[Op]) -> bool:
-    """Return whether all values are `[key, value]`, as in our runs and with
-    `jepsen.independent`."""
+    """Return whether every client invocation in the history has a value of the form `[key, value]`,
+    as in histories from Jepsen's `jepsen.independent`. Each key can then be checked alone."""
     return all(
         isinstance(op.value, list)
         and len(op.value) == 2
@@ -86,7 +87,8 @@ CHECKERS: Final = {
     "mutex": Checker("the lock is linearizable", _mutex),
     "set-full": Checker("no element is lost", _set),
 }
-"""The keys are the names that Jepsen, Knossos and elle-cli use for these checkers."""
+"""These checkers are only used to analyze history files. Each is listed under the name that Jepsen,
+Knossos and elle-cli use for it."""
 ALIASES: Final = {"list-append": "append"}
 NAMES: Final[dict[str, Any]] = PluginTable({**WORKLOADS, **ALIASES, **CHECKERS})
 WITH_INITIAL: Final = ("register", "cas-register", "multi-register")
@@ -122,7 +124,8 @@ def judge(found: Completed, options: AnalysisOptions) -> Verdict:
 
 
 class _Judged:
-    """Binds a checker to its options, so that it can be passed where a workload is expected."""
+    """Binds a history checker to the options of `quorate jepsen analyze`. The result has a
+    workload's method `judge(history)`, so it can be passed where a workload is expected."""
 
     def __init__(self, checker: Checker, options: AnalysisOptions) -> None:
         self.checks = checker.checks

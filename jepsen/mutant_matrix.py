@@ -1,4 +1,5 @@
-"""Measures how fast the suite detects each mutant (a deliberate bug), in seeds or in seconds."""
+"""Measures how fast the Jepsen tests detect each mutant (a deliberate bug in quorate): how many
+random seeds a simulation needs, or how many seconds a test with real processes needs."""
 
 from __future__ import annotations
 
@@ -30,15 +31,18 @@ class Attempt(NamedTuple):
     trial: Trial
     seed: int
     store: Path
-    """Live runs create their directories here."""
+    """An attempt with real processes, unlike a simulation, saves its history and report below this
+    directory."""
 
 
 class Caught(NamedTuple):
-    """How soon an attempt detected its mutant, and by which anomalies."""
+    """The result of one attempt to detect a deliberate bug: how soon the tests found it, and the
+    names of the anomalies that exposed it."""
 
     after: float
-    """The number of seeds (simulated) or seconds (live) until detection; infinite if there was
-    none."""
+    """How long the tests took to detect the deliberate bug: the number of random seeds tried in
+    a simulation, or the seconds of a test with real processes. It is infinite if the bug was
+    missed."""
     by: Sequence[str] = ()
 
 
@@ -53,9 +57,11 @@ class MatrixRow(NamedTuple):
 
 
 def matrix(trials: Sequence[Trial], times: int, store: Path) -> Iterator[MatrixRow]:
-    """Attempt each trial `times` times, and yield a row for each trial.
+    """Measure how fast deliberate bugs are detected. Each of the `trials` names a bug, with a
+    workload and faults that should expose it. Run each one `times` times, and yield a summary of
+    its attempts.
 
-    The attempts run one at a time, because live runs would disturb each other.
+    The attempts run one at a time, because tests with real processes would disturb each other.
     """
     attempts = [Attempt(each, 1 + n * SEEDS_MAX, store) for each in trials for n in range(times)]
     # a mutant cannot be removed from its process

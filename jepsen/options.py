@@ -47,8 +47,8 @@ class Option(Generic[V]):
         return self.default
 
     def parse(self, text: str) -> V:
-        """Convert text from the command line. Raise ValueError, whose text says what was
-        expected."""
+        """Convert this option's text from the command line to the type of its default. If the text
+        is invalid, raise ValueError with a message that says what was expected."""
         kind: Any = type(self.default)
         read: Any = (lambda word: _BOOLEANS[word.lower()]) if kind is bool else kind
         try:
@@ -110,7 +110,8 @@ def configured(adapter: type[T], given: Mapping[str, str]) -> type[T]:
 
 
 def recorded(adapter: type, given: Mapping[str, str]) -> dict[str, Any]:
-    """Return the values of the options to store with a run, with secrets masked or left out.
+    """Return the values of an adapter's options as they are saved in a test's `results.json`. A
+    secret option, such as a password, is masked if the user gave it, and otherwise left out.
 
     Raise Unsuitable if an option is unknown or its value is invalid.
     """

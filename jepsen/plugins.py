@@ -44,9 +44,11 @@ def _reason(error: BaseException, module: str) -> str:
 
 
 class PluginTable(dict[str, T]):
-    """A table of built-in classes that also imports others, for example from the working directory.
+    """A dictionary from names to the built-in classes of systems under test, or of workloads.
+    Looking up a name of the form `module:attribute` imports a user's own class, for example from
+    the working directory.
 
-    Raises Unsuitable if a class cannot be imported.
+    The lookup raises Unsuitable if that class cannot be imported.
     """
 
     def __missing__(self, name: str) -> T:

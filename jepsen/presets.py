@@ -1,7 +1,8 @@
-"""Presets that reproduce published findings: `quorate jepsen run --preset NAME`.
+"""Presets that reproduce known failures of other systems, such as those in Jepsen's analyses:
+`quorate jepsen run --preset NAME`.
 
-A preset is a set of the command's options; options on the command line override it. The speed of
-the processes varies, so a finding sometimes needs another seed.
+A preset is a set of the command's options; options on the command line override it. Timing varies
+between runs, so a failure sometimes only shows with another random seed.
 """
 
 from __future__ import annotations
@@ -11,7 +12,8 @@ from typing import Any, Final, NamedTuple
 
 
 class Preset(NamedTuple):
-    """A published finding, its URL, and the options of `quorate jepsen run` that reproduce it.
+    """A known failure of another system (`finding`), the URL that describes it (`published`), and
+    the options of `quorate jepsen run` that reproduce it.
 
     The keys of `options` are the names of the command's Python parameters.
     """

@@ -107,8 +107,8 @@ class _Handler(SimpleHTTPRequestHandler):
     """Serves files, and creates the list of runs and missing reports on request."""
 
     def send_head(self) -> Any:
-        """Begin the response. Symbolic links are resolved first, so that none leads outside the
-        store."""
+        """Send the headers of the HTTP response, and return its body as a file. Symbolic links are
+        resolved first, so that no request reaches a file outside the served directory."""
         store = Path(self.directory)
         try:
             path = Path(self.translate_path(self.path)).resolve()

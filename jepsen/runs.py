@@ -46,7 +46,7 @@ from metadata.input.files import InvalidFile, read_json
 
 HISTORY: Final = "history.jsonl"
 NEEDED: Final = {"workload", "system", "faults", "seed", "ended", "verdict"}
-"""Fields that the results of every run have."""
+"""A test run's `results.json` must have these fields, or it is refused as invalid."""
 RESULTS: Final = "results.json"
 REPORT: Final = "report.html"
 LATEST: Final = "latest"
@@ -82,11 +82,13 @@ class RunOptions(NamedTuple):
     plan: LivePlan
     nodes: int = NODES
     links: str | None = None
-    """The kind of links; None selects the best kind on this machine."""
+    """This selects how network faults are injected: `namespaces` (Linux network namespaces) or
+    `proxies` (TCP proxies). None selects the best one that this machine supports."""
     mutants: Sequence[str] = ()
     """Names of deliberate bugs to add to the nodes."""
     consistency_model: str | None = None
-    """A name in `isolation.MODELS`. With None, the workload checks its default model."""
+    """The history is checked against this consistency model, such as `strict-serializable`. With
+    None, the workload checks its default model."""
     system_options: Mapping[str, str] = MappingProxyType({})
     """The unparsed values of the adapter's own options, by name (see `jepsen.options`)."""
     ssh: Ssh | None = None
@@ -125,10 +127,11 @@ def _kind_needed_by(workload: str) -> str:
 
 
 def _kinds_of(system: str) -> frozenset[str]:
-    """Return the kinds of clients that a system supports.
+    """Return the names of the kinds of clients, such as `queue` or `register`, that the adapter of
+    a system under test can create.
 
-    An adapter may give a single kind as a string. That is wrapped, because `in` would match
-    substrings.
+    An adapter may give a single kind as a string. That is wrapped in a set, because `in` would
+    match substrings.
     """
     check_system(system, SYSTEMS[system])
     kinds: Iterable[str] = SYSTEMS[system].kinds
@@ -136,7 +139,8 @@ def _kinds_of(system: str) -> frozenset[str]:
 
 
 def workloads_of(system: str) -> list[str]:
-    """List the workloads for which the system has clients, its `default_workload` first."""
+    """List the workloads that can run on this system, because its adapter has the clients that they
+    need. The adapter's `default_workload` comes first."""
     kinds, first = _kinds_of(system), getattr(SYSTEMS[system], "default_workload", None)
     names = [name for name, workload in WORKLOADS.items() if workload().client in kinds]
     return sorted(names, key=lambda name: name != first)
@@ -156,7 +160,8 @@ def new_directory(store: Path, options: RunOptions) -> Path:
 
 
 def _mismatch(system: str, workload: str) -> str:
-    """Word the error for an unsupported workload, listing compatible systems and workloads."""
+    """Return the error message for a workload that this system cannot run. It lists the systems
+    that can run the workload, and the workloads that this system can run."""
     parts = [f"{system} does not support the workload {workload}."]
     if able := [name for name in SYSTEMS if workload in workloads_of(name)]:
         parts.append(f"It runs with --system {' or '.join(able)}.")
@@ -245,7 +250,8 @@ def _doubt_faults(verdict: Verdict, faults: Sequence[str]) -> None:
 
 
 def _forget_disks(directory: Path) -> None:
-    """Delete the nodes' data: hundreds of megabytes that a valid run does not need."""
+    """Delete the nodes' data directories from a test run's directory. They take hundreds of
+    megabytes, and are of no use once the history has been found valid."""
     for path in directory.iterdir():
         if path.is_dir():
             shutil.rmtree(path, ignore_errors=True)
@@ -334,7 +340,8 @@ def history_of(path: Path) -> Iterable[Op]:
 
 
 def judge(history: Iterable[Op], workload: str, model: str | None = None) -> Verdict:
-    """Check the workload's guarantees, the recovery after the heal, and crashes of nodes."""
+    """Check a history for violations of the named workload's guarantees, for a system that did not
+    recover after its faults ended, and for nodes that crashed."""
     return judging.judge(history, WORKLOADS[workload](), model)
 
 

@@ -26,7 +26,8 @@ PAGE: Final = "docs/jepsen/adapters.md#results"
 
 
 def check_system(name: str, system: type) -> None:
-    """Raise Unsuitable unless the class looks like an adapter."""
+    """Raise Unsuitable unless the class `system` has the attributes that every adapter of a system
+    under test needs: `kinds`, `start`, `stop` and `client`."""
     if lacking := [
         each for each in ("kinds", "start", "stop", "client") if not hasattr(system, each)
     ]:
@@ -39,8 +40,9 @@ def check_system(name: str, system: type) -> None:
 
 
 def failover_of(system: object) -> float | None:
-    """Return the adapter's `failover_s`, or None if it has none. Raise Unsuitable if it is
-    invalid."""
+    """Return how many seconds the system under test needs to replace its leader, as its adapter
+    declares in `failover_s`. Return None if it declares nothing, and raise Unsuitable if the value
+    is invalid."""
     seconds = getattr(system, "failover_s", None)
     if seconds is None:
         return None
@@ -60,7 +62,8 @@ def leader_of(system: System) -> int | None:
 
 
 def new_workload(name: str, create: Callable[[], Workload]) -> Workload:
-    """Create a workload. Raise Unsuitable unless it has all that a run needs."""
+    """Create a workload by calling `create`. Raise Unsuitable if that fails, or if the workload
+    lacks one of `client`, `next`, `last`, `ended` and `judge`."""
     try:
         workload = create()
     except Unsuitable:
@@ -75,10 +78,12 @@ def new_workload(name: str, create: Callable[[], Workload]) -> Workload:
 
 
 def _check_expects(name: str, declared: object) -> None:
-    """Raise Unsuitable if a workload's `expects` is a malformed declaration.
+    """Validate a workload's attribute `expects`, which declares the operations that must succeed
+    for a test to count. Raise Unsuitable if it looks like a failed attempt to write an `Expects`
+    object.
 
-    Workloads that are older than `Expects` may use the name for something else. So a value that
-    does not resemble a declaration only causes a warning.
+    Workloads that were written before that class existed may use the attribute for something else,
+    so any other value only causes a warning.
     """
     if declared is None or isinstance(declared, Expects):
         return
@@ -91,7 +96,8 @@ def _check_expects(name: str, declared: object) -> None:
 
 
 def check_client(client: object) -> None:
-    """Raise Unsuitable unless the object that an adapter returned has `invoke` and `close`."""
+    """Raise Unsuitable unless `client`, which a user's adapter has created, has the methods
+    `invoke` and `close`."""
     for method in ("invoke(f, value)", "close()"):
         if not hasattr(client, method.partition("(")[0]):
             what = "None" if client is None else f"a {type(client).__name__}"
@@ -99,7 +105,9 @@ def check_client(client: object) -> None:
 
 
 def check_result(results: Mapping[str, ResultShape], f: str, value: Any, result: Any) -> None:
-    """Raise Unsuitable unless a history can hold the result, and a checker can read it."""
+    """Validate the `result` that a client returned for the operation `f`. Raise Unsuitable if it
+    lacks the structure that `results` prescribes for `f`, or cannot be written to the history as
+    JSON."""
     expected = results.get(f)
     if expected is not None and not expected.has_shape(result):
         remark = f" ({expected.remark})" if expected.remark else ""

@@ -1,5 +1,5 @@
-"""Drives a client through a live or simulated run: during faults, after the heal, and in final
-reads."""
+"""Runs one client's operations in a real or simulated test: while faults are injected, then until
+the system has recovered, and finally to read all data back."""
 
 from __future__ import annotations
 
@@ -15,15 +15,16 @@ from jepsen.histories.operation import FAIL, INFO, INVOKE, NEMESIS, OK, Op
 from jepsen.workloads.workload import Invocation, Workload
 
 RECOVERY_S: Final = 40.0
-"""If a client cannot write for this long after the heal, the system is stuck."""
+"""If a client still cannot write this many seconds after all faults have ended, the system under
+test is reported as stuck."""
 RETRY_S: Final = 0.05
 LAST_S: Final = 60.0
 """The final reads after the heal must finish within this many seconds."""
 
 
 class Awaited:
-    """Tracks which operations must still succeed after the last heal, before the clients may
-    stop."""
+    """Tracks which operations must still succeed after all faults have ended, to show that the
+    system under test has recovered. The clients keep working until they have."""
 
     def __init__(self, expects: Expects) -> None:
         self._expects = expects
@@ -40,14 +41,15 @@ class Awaited:
         return bool(self._expects.written(f, value)) or not is_known
 
     def may_be_last(self, f: str, value: Any) -> bool:
-        """Return whether a success of this operation shows that the system accepts writes again, so
-        that the client may stop. Reads and setup operations do not show that."""
+        """Return whether a success of the operation `f` with this value shows that the system
+        accepts writes again after its faults, so that the client may stop. Reads and setup
+        operations, such as joining a group, do not show that."""
         is_setup = f in self._expects.setup and self._expects is not UNDECLARED
         return self.is_write(f, value) and not is_setup
 
     def note(self, op: Op, wanted: Invocation, *, is_healed: bool) -> None:
-        """Record that the invocation `wanted` has completed as `op`. Only successes after the heal
-        count."""
+        """Record that the invocation `wanted` has completed as `op`. A success is only taken as a
+        sign of recovery if all faults have ended (`is_healed`)."""
         expects, keys = self._expects, self._expects.written(*wanted)
         self.has_writes |= bool(keys)
         if op.type == OK:
@@ -59,11 +61,12 @@ class Awaited:
             self._failed.add(op.f)
 
     def is_over(self) -> bool:
-        """Return whether the system has proved that it works again after the last heal.
+        """Return whether the system under test has proved that it works again after all faults
+        ended.
 
-        Since the heal, a write to each expected key must have succeeded, and so must each kind of
-        read or write that has ever failed. Each condition in the workload's `Expects.needs` must
-        have been met too.
+        Since then, a write must have succeeded on each key that the workload lists, and so must
+        each kind of read or write that has ever failed. The workload's own conditions, such as that
+        a consumer got a record, must have been met too.
         """
         return not self._keys and not self._needs and self._failed <= self._back
 
@@ -72,7 +75,8 @@ class RunContext(ABC):
     """The state that all workers of a run share: the workload, the clock and the history."""
 
     def __init__(self, workload: Workload, rate: float, note: Callable[[Op], object]) -> None:
-        """`rate` is the operations per second of one client, if each completed immediately."""
+        """Set up the shared state of a test. `rate` is the operations per second of one client, if
+        each completed immediately. `note` is called with each new operation of the history."""
         self.workload = workload
         self.rate = rate
         self.healed = False
@@ -98,7 +102,8 @@ class RunContext(ABC):
 
     @abstractmethod
     def new_client(self, number: int) -> AsyncClient:
-        """Create the client with this number, which replaces the previous one."""
+        """Create the client for the worker (one of the test's concurrent loops) with this number.
+        It is called again whenever that worker's client has to be replaced."""
 
     def is_stranded(self, number: int) -> bool:
         """Return whether the node that this client uses will never answer again."""
@@ -135,9 +140,9 @@ class ClientWorker:
         self._client = self._context.new_client(self._number)
 
     async def work(self) -> bool:
-        """Run operations until the faults are healed and the system serves again.
+        """Run the workload's operations until all faults have ended and the system serves again.
 
-        Return False if the system does not recover within `recovery_s` after the heal.
+        Return False if the system does not recover within the test's recovery time limit.
         """
         context = self._context
         while not context.healed:
@@ -156,8 +161,8 @@ class ClientWorker:
         return False
 
     async def read_all(self) -> None:
-        """Run the workload's final reads. At the time limit, record the next read as never
-        completed."""
+        """Run the workload's final reads, which fetch all data after the faults have ended. If they
+        take too long, record the next read as invoked but never completed, and give up."""
         context = self._context
         give_up_ns = context.now_ns() + LAST_S * 1e9
         while (returned := context.workload.last(self._process)) is not None:
@@ -201,8 +206,8 @@ class ClientWorker:
 
 
 def _invocation(method: str, returned: Any) -> Invocation:
-    """Validate what a workload's `next` or `last` returned. Raise Unsuitable unless it is a
-    pair."""
+    """Validate the operation that the workload's method named `method` has returned. Raise
+    Unsuitable unless it is a pair of a name and a value."""
     match returned:
         case f, value:
             return f, value

@@ -22,12 +22,14 @@ RESPONSE_BYTES_MAX: Final = 1 << 20
 
 
 def sockets(security: Security = NO_SECURITY) -> Network:
-    """Create the `Network` of blocking sockets that a client uses in live runs."""
+    """Create the transport through which quorate's own Kafka client reaches real brokers: blocking
+    TCP sockets, with these TLS and SASL settings."""
     return Sockets("jepsen", security, response_bytes_max=RESPONSE_BYTES_MAX)
 
 
 class BlockingClientAdapter:
-    """Wraps an `AsyncClient` whose network is `sockets()` as a blocking `Client`."""
+    """Turns a test client with `async` methods into one with ordinary blocking methods. The wrapped
+    client must use blocking sockets, so that its coroutines need no event loop."""
 
     def __init__(self, client: AsyncClient) -> None:
         self._client = client

@@ -25,13 +25,15 @@ class Unsuitable(Exception):
 
 
 class Client(Protocol):
-    """Executes the operations of one process of a run. After raising Unknown, it is replaced."""
+    """Executes the operations of one Jepsen process (a logical client) against the system under
+    test. After it has reported an unknown outcome by raising Unknown, a new client replaces it."""
 
     def invoke(self, f: str, value: Any) -> Any:
         """Execute an operation within a few seconds, and return its value on completion."""
 
     def close(self) -> None:
-        """Release the client's resources. The run calls this once, after the last operation."""
+        """Release the client's resources. The test runner calls this once, after the last
+        operation."""
 
 
 class AsyncClient(Protocol):
@@ -42,7 +44,8 @@ class AsyncClient(Protocol):
         succeed."""
 
     async def close(self) -> None:
-        """Release the client's resources. The run calls this once, after the last operation."""
+        """Release the client's resources. The test runner calls this once, after the last
+        operation."""
 
 
 def number_in(data: bytes | str | None) -> int:

@@ -49,8 +49,9 @@ CONFIGS: Final = {
     DELAY_TOPIC: _SMALL
     | {"delay.target.topic": TARGET, "delay.default.ms": str(DEFAULT_MS), "retention.ms": "200"},
 }
-"""The topics' settings, in the order of creation. The delay topic's retention is shorter than most
-delays."""
+"""These are the settings of the test's two topics, in the order of creation: a target topic, and a
+delay topic that holds records until they are due there. The delay topic's retention is shorter than
+most delays."""
 TIMEOUT_S: Final = 1.0
 WAIT_MS: Final = 50
 OPEN_S: Final = 0.03
@@ -89,7 +90,8 @@ class DelayClient:
         self._replicas, self._transactional_id = replicas, transactional_id
         self._coordinator = CoordinatorDestination(transactional_id, KeyType.TRANSACTION)
         self._idempotent = self._transactional = _NO_PRODUCER
-        """The idempotent and the transactional producer each have a producer id and an epoch."""
+        """The client has an idempotent and a transactional producer. Each of these fields holds
+        one's producer id and epoch, or (-1, -1) before it is initialized."""
         self._sequences = Counter[int]()
         """The idempotent producer's next sequence number for each key (partition)."""
 
@@ -215,7 +217,9 @@ class DelayClient:
 
 
 def _record(number: int, timing: str, ms: int, now: int) -> Record:
-    """Build the delayed record for a number.
+    """Build a test record that carries `number`, for a delay topic (which holds records until they
+    are due). `timing` says whether a header makes it due at the time `now + ms`, after `ms`
+    milliseconds, or whether the topic's default delay applies.
 
     The key and headers vary with the number. The value repeats them, so that a reader can check
     that they arrive intact.

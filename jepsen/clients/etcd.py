@@ -40,7 +40,8 @@ def _puts(values: Mapping[str, str]) -> list[Any]:
 
 
 class EtcdKeys:
-    """Implements `Keys` on one etcd node, and has the cluster operations that faults need."""
+    """Reads and conditionally writes keys through one etcd node. It also has the requests that
+    faults need, to transfer leadership and to replace members."""
 
     def __init__(self, host: str, port: int, limit_s: float = TIMEOUT_S) -> None:
         self._address = host, port
@@ -122,7 +123,7 @@ class EtcdKeys:
 
 
 class EtcdChanges(EtcdKeys):
-    """Implements `Changing` on one etcd node: it writes and watches the keys below a prefix."""
+    """Writes and watches the keys below a fixed prefix, through one etcd node."""
 
     def change(self, values: Mapping[str, int]) -> int:
         puts = _puts({PREFIX + key: str(value) for key, value in values.items()})
@@ -136,7 +137,8 @@ class EtcdChanges(EtcdKeys):
 
 
 class _EtcdEvents:
-    """Implements `Watching` on etcd's watch stream. All events of a revision arrive in one line."""
+    """Iterates over the events of one etcd watch. etcd sends all events of a revision in one line
+    of its HTTP response."""
 
     def __init__(self, host: str, port: int, after: int) -> None:
         self.revision = after
@@ -204,7 +206,8 @@ class EtcdLock(EtcdKeys):
 
 
 def etcd_client(kind: str, host: str, port: int) -> Client:
-    """Create the client of this kind for any server with etcd's API."""
+    """Create a test client for any server with etcd's API. `kind` says which operations it
+    executes, such as `register`, `lock` or `watch`."""
     if kind == "lock":
         return EtcdLock(host, port)
     if kind == "watch":

@@ -31,9 +31,10 @@ def static_name(node: int, nodes: Sequence[int]) -> str | None:
 
 
 class GroupClient:
-    """An `AsyncClient` that commits offsets as a member of a consumer group.
+    """A test client that commits offsets as a member of a consumer group.
 
-    The operation `late` commits with the identity from before the last join, as a zombie would.
+    Its operation `late` commits with the member id and generation from before its last join, as a
+    zombie consumer would.
     """
 
     def __init__(self, group: WorkloadGroup, instance: str | None = None) -> None:
@@ -41,11 +42,13 @@ class GroupClient:
         self._keys = list(group.partitions)
         self._member = WorkloadMember(group, instance)
         self._lives = [Identity(), Identity()]
-        """The member's identities before and after its last join."""
+        """This holds two pairs of member id and generation: the one from before the consumer's last
+        join of its group, and the current one."""
 
     async def invoke(self, f: str, value: Any) -> Any:
-        """Execute `join`, `leave`, `commit` or `late` (both of `[key, offset]`), or `fetch` (of
-        keys)."""
+        """Execute the consumer group operation named `f`: `join`, `leave`, `commit`, `late` (a
+        commit with an outdated generation) or `fetch`. Both commits take `[partition, offset]`, and
+        `fetch` takes a list of partitions. The workload numbers the partitions across topics."""
         member = self._member
         try:
             if f == "join":
@@ -66,7 +69,8 @@ class GroupClient:
         return value
 
     async def _join(self) -> Any:
-        """Join the group, and return the generation, the member id and the assigned keys."""
+        """Join the consumer group, and return the generation, the member id, the instance id and
+        the numbers of the assigned partitions."""
         keys = await self._member.join(self._keys)
         identity = self._member.identity
         self._lives = [self._lives[1], identity]

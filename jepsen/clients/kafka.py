@@ -35,7 +35,8 @@ ONCE: Final = {"acks": 1, "enable.idempotence": False, "retries": 0}
 """With these settings, a producer waits only for the leader's acknowledgement, and never
 retries."""
 PARTITIONS: Final = 2
-"""Partitions per topic: keys 0 and 1 are the partitions of the first topic."""
+"""Each test topic has this many partitions. Workloads number the partitions across all topics, and
+call these numbers keys: 0 and 1 are in the first topic."""
 REPLICAS_MAX: Final = 7
 """This is the highest replication factor that quorate allows."""
 _NEVER_SENT: Final = frozenset(
@@ -51,12 +52,14 @@ silent.propagate = False
 
 
 def place(key: int, name: str = NAME) -> tuple[str, int]:
-    """Return the topic and partition that a workload's key stands for."""
+    """Return the topic and partition that `key` stands for. Workloads number all partitions of the
+    test's topics consecutively, and call these numbers keys. `name` is the topics' prefix."""
     return f"{name}-{key // PARTITIONS}", key % PARTITIONS
 
 
 def key_at(topic: str, partition: int) -> int:
-    """Return the workload's key for a partition. This is the inverse of `place`."""
+    """Return the number by which workloads know this partition. They number all partitions of the
+    test's topics consecutively, and call these numbers keys."""
     return int(topic.rpartition("-")[2]) * PARTITIONS + partition
 
 
@@ -70,8 +73,8 @@ def create_topics(
     name: str = NAME,
     settings: Mapping[str, str] | None = None,
 ) -> None:
-    """Create the topics of all keys, with retries. Raise Unsuitable after `timeout_s` or a final
-    error."""
+    """Create the topics that contain the partitions `keys` (numbered across all test topics), with
+    retries. Raise Unsuitable after `timeout_s`, or after an error that a retry cannot cure."""
     ours: dict[str, Any] = {"bootstrap.servers": bootstrap, "logger": silent}
     admin = AdminClient({**(settings or {}), **ours})
     names = sorted({place(key, name)[0] for key in keys})
@@ -138,10 +141,11 @@ class KafkaClient:
         self._keys: list[int] = []
         """The keys (partitions) to read while the consumer is not a member of a consumer group."""
         self._next: dict[int, int] = {}
-        """The offset after the last record that was polled, for each key."""
+        """For each partition, this holds the offset after the last record that was polled."""
         self._member = False
         self._moved: list[int] = []
-        """Keys that the group has assigned or revoked since the last poll."""
+        """The partitions that the consumer group has assigned to this consumer, or revoked from it,
+        since the last poll."""
 
     def invoke(self, f: str, value: Any) -> Any:
         if f == "assign":
@@ -161,7 +165,9 @@ class KafkaClient:
         return done
 
     def _copy(self, shift: int) -> list[Any]:
-        """Poll, produce each polled record of key K to key K + `shift`, and commit the offsets."""
+        """Poll records, produce each one to the partition whose number is `shift` higher than that
+        of its source, and commit the consumer's offsets. Partitions are numbered across all test
+        topics."""
         *before, polled = self._poll()
         moved = [part for part in before if part[0] == "rebalance"]  # earlier polls are not copied
         records = [(key + shift, value) for key, found in polled[1].items() for _, value in found]
@@ -180,7 +186,8 @@ class KafkaClient:
                 self._consumer.commit()
 
     def _send(self, records: Sequence[tuple[int, int]]) -> list[Any]:
-        """Produce pairs of key and value together, and return a `send` with its offset for each."""
+        """Produce `records`, pairs of a partition's number and a value, and wait for their
+        acknowledgements. Return `["send", partition, [offset, value]]` for each."""
         offsets: dict[int, int | None] = {}
         """The offsets of the acknowledged records, by their position in `records`."""
         errors: list[KafkaError] = []

@@ -48,8 +48,8 @@ class Keys(Protocol):
 
 
 class KeysClient:
-    """The base of the `Client`s that work on `Keys`. It executes operation F with the method
-    `do_F`."""
+    """The base class of test clients for a key-value store, which they reach through a `Keys`
+    connection. An operation named `read` is executed by the method `do_read`, and so on."""
 
     def __init__(self, keys: Keys) -> None:
         self._keys = keys
@@ -110,8 +110,8 @@ class Append(KeysClient):
     """A client whose transactions append to lists and read them."""
 
     def do_txn(self, value: Any) -> Any:
-        """Run a list of `["append", key, element]` and `["r", key, None]`, and fill in the
-        reads."""
+        """Run the micro-operations in `value`, `["append", key, element]` and `["r", key, None]`,
+        as one transaction. Return them with each read's None replaced by the list that it read."""
 
         def change(lists: dict[str, Any]) -> list[Any]:
             done = []
@@ -131,7 +131,8 @@ class Registers(KeysClient):
     """A client whose transactions write and read several registers."""
 
     def do_txn(self, value: Any) -> Any:
-        """Run a list of `["w", key, value]` and `["r", key, None]`, and fill in the reads."""
+        """Run the micro-operations in `value`, `["w", key, new value]` and `["r", key, None]`, as
+        one transaction. Return them with each read's None replaced by what it read."""
 
         def change(registers: dict[str, Any]) -> list[Any]:
             done = []
@@ -202,12 +203,14 @@ class Set(KeysClient):
     """A client for a set that is stored as the value of one key."""
 
     def do_add(self, value: Any) -> Any:
-        """Add the element `value` to the set."""
+        """Add the element `value` to the set of the `set` workload, which is stored as a JSON list
+        under one key."""
         self._change(["set"], lambda found: found.update(set=[*found.get("set", []), value]))
         return value
 
     def do_read(self, value: Any) -> Any:
-        """Return all elements of the set."""
+        """Return all elements that the `set` workload has added, which are stored as a JSON list
+        under one key."""
         found = self._keys.get(["set"])
         return _decoded(found["set"][0]) if found else []
 
@@ -221,4 +224,5 @@ CLIENTS: Final[dict[str, Callable[[Keys], Client]]] = {
     "counter": Counter,
     "unique-ids": Counter,
 }
-"""Maps the kind of client that a workload needs to the class that implements it on `Keys`."""
+"""Maps each kind of test client, such as `register` or `bank`, to the class that executes its
+operations on a connection to a key-value store."""

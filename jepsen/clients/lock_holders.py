@@ -50,15 +50,17 @@ class Holder(NamedTuple):
 
 
 Hold = Callable[[str, float], AbstractContextManager[Holder]]
-"""Acquires the named lock within the given seconds, for a block. It raises Failed or StoreError."""
+"""A function of this type takes a lock's name and the seconds to wait for it, and returns a context
+manager that holds the lock. It raises Failed or StoreError if that fails."""
 Opener = Callable[[Any], Any]
 """A function that gets one of the key-value store's Python API modules (for trio, asyncio or
 threads), and opens the store with that module's `open` or `connect`."""
 
 
 def connected(api: str, addresses: Sequence[str], ttl: int) -> AbstractContextManager[Hold]:
-    """Start a lock holder that uses this API as a remote client of the store's members at
-    `addresses`."""
+    """Return a context manager that connects to quorate's key-value store at `addresses`, and
+    yields a function to acquire locks. `api` selects the interface: `trio`, `asyncio`, `threads`,
+    `tooz` or `command`."""
     if api in EMBEDDABLE:
         return opened(api, lambda module: module.connect(*addresses), ttl)
     return (_tooz if api == "tooz" else _command)(",".join(addresses), ttl)
@@ -211,9 +213,9 @@ def _read(pipe: IO[bytes] | None, limit_s: float) -> bytes:
 
 
 class HolderClient:
-    """A `Client` that executes the operations of the workload `lock` (acquire, use, release)
-    through one of the key-value store's lock APIs. `connected` or `opened` creates its
-    `program`."""
+    """A test client that acquires, uses and releases a lock of quorate's key-value store. It can
+    test any of the store's lock APIs: its argument `program` supplies the function that takes the
+    lock."""
 
     def __init__(self, program: AbstractContextManager[Hold]) -> None:
         self._running, self._holding = ExitStack(), ExitStack()

@@ -27,7 +27,8 @@ that has just resumed from a pause may not know yet that it was replaced, and ne
 out."""
 SESSION_MS: Final = 6_000
 REBALANCE_MS: Final = 2_000
-"""A member that has not rejoined after this time is removed."""
+"""This is the consumer group's rebalance timeout: a member that has not rejoined after this many
+milliseconds is removed."""
 BEAT_S: Final = 0.3
 GONE: Final = frozenset([ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.FENCED_INSTANCE_ID])
 """After these errors, the member has to join again with a new member id."""
@@ -42,7 +43,7 @@ class WorkloadGroup(NamedTuple):
     network: Network
     brokers: Sequence[Address]
     partitions: Mapping[int, tuple[str, int]]
-    """Maps each key of the workload to its topic and partition."""
+    """Maps each number by which the workload knows a partition to its topic and partition."""
 
     def client(self) -> Client:
         """Create a client of the group's brokers, with connections of its own."""
@@ -94,8 +95,8 @@ class WorkloadMember:
         self._client.close()
 
     async def join(self, keys: Iterable[int]) -> list[int]:
-        """Join the group with a subscription to these keys, and return the keys that were
-        assigned."""
+        """Join the consumer group and ask for the partitions `keys` (numbered across all test
+        topics). Return the numbers of those that were assigned to this member."""
         wanted = json.dumps(sorted(keys)).encode()
         join = wire.join_group.JoinGroupRequest(
             group_id=self._group.name,
@@ -140,14 +141,16 @@ class WorkloadMember:
             self._beat = now_s()
 
     async def commit(self, ends: Mapping[int, int], identity: Identity | None = None) -> None:
-        """Commit offsets by key, optionally with a former identity."""
+        """Commit the offsets `ends`, given by the workload's number for each partition. `identity`
+        replaces the current member id and generation, to imitate a zombie consumer."""
         who = offsets.CommittingMember(*(identity or self.identity), self.instance)
         wanted = {self._partitions[key]: offset for key, offset in ends.items()}
         with self._speaking_as(who.member):
             await offsets.commit(self._client, self._group.name, wanted, who)
 
     async def fetch(self, keys: Iterable[int], *, stable: bool = False) -> dict[int, int]:
-        """Fetch the committed offset of each key, or -1 where there is none.
+        """Fetch the group's committed offset for each of the partitions `keys` (numbered across all
+        test topics), or -1 where there is none.
 
         With `stable`, the request fails if an open transaction has changed one of the offsets.
         """
@@ -170,7 +173,8 @@ class WorkloadMember:
 def shares(
     members: Iterable[wire.join_group.JoinGroupResponseMember],
 ) -> list[wire.sync_group.SyncGroupRequestAssignment]:
-    """Compute the assignment as the group's leader: each key goes to one of its subscribers."""
+    """Compute the assignment for SyncGroup, as the consumer group's leader does: each partition
+    goes to one of the `members` that asked for it."""
     wanted = {each.member_id: json.loads(bytes(each.metadata)) for each in members}
     shares: dict[str, list[int]] = {member: [] for member in wanted}
     for number, key in enumerate(sorted({key for keys in wanted.values() for key in keys})):

@@ -12,7 +12,8 @@ from jepsen.clients.client import Failed, Unknown
 
 CONNECT_S: Final = 3
 ROLLED_BACK: Final = ("40001", "40P01")
-"""The SQLSTATE of serialization failures and deadlocks."""
+"""PostgreSQL reports serialization failures and deadlocks with these SQLSTATE codes. After either,
+the transaction has certainly been rolled back."""
 TABLES: Final = {
     "lists": "key integer PRIMARY KEY, elements integer[]",
     "registers": "key integer PRIMARY KEY, value integer",
@@ -167,7 +168,8 @@ class Bank(SqlClient):
 
 
 class Set(SqlClient):
-    """A client for a set that has one row for each element."""
+    """A client for Jepsen's `set` workload, which adds elements and reads them all. Each element is
+    a row of a PostgreSQL table."""
 
     def do_add(self, value: Any) -> Any:
         self.execute("INSERT INTO elements VALUES (%s)", value)

@@ -1,7 +1,8 @@
-"""How the suite uses `partitions.client`: without retries, so that every response is known.
+"""Helpers for the test clients that are built on quorate's own Kafka client, `partitions.client`.
 
-Client libraries retry by themselves, and hide the brokers' responses. These clients are coroutines,
-so they run over sockets and in simulations.
+Usual client libraries retry by themselves, and hide the brokers' responses. These test clients
+never retry, so the history has every response. They are coroutines, so they run over real sockets
+and in simulations.
 """
 
 from __future__ import annotations
@@ -40,8 +41,8 @@ VERSIONS: Final = {
     ApiKey.SHARE_FETCH: 2,
     ApiKey.SHARE_ACKNOWLEDGE: 2,
 }
-"""The API versions are pinned, so that a seed gives the same run when brokers support newer
-ones."""
+"""The test clients use exactly these versions of Kafka's APIs, so that a simulation with a given
+random seed stays the same when brokers come to support newer versions."""
 
 
 def new_client(

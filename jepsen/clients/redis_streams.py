@@ -18,7 +18,8 @@ TIMEOUT_S: Final = 3.0
 POLL_MS: Final = 100
 POLLED_MAX: Final = 500
 PLACES: Final = 1 << 20
-"""Maximum number of entries per millisecond, to convert ids to offsets."""
+"""A Redis stream entry's id, `MILLISECONDS-SEQUENCE`, is converted to an integer offset as
+milliseconds times this number, plus the sequence. So this many entries per millisecond fit."""
 
 
 def offset_of(entry: bytes) -> int:

@@ -10,7 +10,8 @@ from jepsen.clients.client import Failed, Unknown
 from partitions.registry.codes import NOT_CHANGED
 
 TIMEOUT_S: Final = 18.0
-"""This is longer than the registry's own timeout, whose error says whether the change may take
+"""An HTTP request to the schema registry times out after this many seconds. That is longer than the
+registry's own timeout, so that its error arrives, which says whether a change may still take
 effect."""
 
 
@@ -22,7 +23,8 @@ def text_of(schema: int) -> str:
 
 
 def number_of(text: str) -> int:
-    """Return the number that a schema from `text_of` stands for."""
+    """Return the number that a test's Avro schema stands for. Histories represent each schema by a
+    number, which is stored as the default of the schema's only field."""
     return int(json.loads(text)["fields"][0]["default"])
 
 

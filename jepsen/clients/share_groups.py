@@ -27,18 +27,20 @@ from partitions.errors import ErrorCode
 from partitions.records import Record, build_batch, iter_records, split_batches
 
 FIRST_MEMBER: Final = "first"
-"""This member joins only to create the share group. Fetching records needs no heartbeats."""
+"""A heartbeat with this member id is sent only to make the brokers create the share group. The
+test's consumers then fetch records without sending heartbeats."""
 DEAD_LETTER_TOPIC: Final = "dlq.jepsen"
 """The share group's dead-letter topic. The brokers create it, with one partition."""
 DEAD_LETTERS_KEY: Final = -1
 HEADERS: Final = "__dlq.errors."
-"""A dead letter's headers with this prefix identify the record that has failed."""
+"""A record in the dead-letter topic has headers with this prefix, which give the topic, partition
+and offset of the original record that could not be processed."""
 WAIT_MS: Final = 100
 """How long a poll waits for records."""
 POLL_BYTES: Final = 1 << 18
 FILLER: Final = Record(key=b"filler", value=b"%d" % REPLACED)
-"""A record that gives compaction something to remove: all fillers share one key, whereas every
-other record has its own."""
+"""This record is mixed into the test's batches to give compaction something to remove: all its
+copies share one key, whereas every other record has its own."""
 FILLERS_MAX: Final = 5
 REFUSALS: Final = frozenset(
     [
@@ -85,7 +87,8 @@ class ShareClient:
         }
         self._member = member
         self._leaders: dict[int, _Leader] = {}
-        """The connection to the partition's leader, for each key that has been used."""
+        """The connection to the leader of each partition that has been used, by the workload's
+        number for that partition."""
         self._dead_letters = 0
         """The next offset to read in the dead-letter topic."""
 
@@ -122,7 +125,8 @@ class ShareClient:
         return keys
 
     async def _read_dead_letters(self, leader: _Leader) -> list[list[int]]:
-        """Read new dead letters, and return the key and offset of each one's original record."""
+        """Read the new records of the dead-letter topic. For each, return the partition (by the
+        workload's number) and the offset of the original record that could not be processed."""
         keys = {place: key for key, place in self._places.items()}
         dead_letters, self._dead_letters = await leader.read(self._dead_letters)
         found = []
@@ -135,7 +139,8 @@ class ShareClient:
         return found
 
     async def _leader(self, key: int) -> _Leader:
-        """Connect to a key's leader if necessary. Raises Failed."""
+        """Return the connection to the leader of the partition that the workload numbers `key`, and
+        create it if there is none. Raise Failed if the leader cannot be found."""
         if key not in self._leaders:
             client, partition = self._group.client(), TopicPartition(*self._places[key])
             try:
@@ -175,8 +180,8 @@ class _Leader:
         self.id = PartitionId(client.routes.topic_ids[of.topic], of.partition)
 
     async def send(self, sends: list[list[Any]]) -> list[list[Any]]:
-        """Produce the values as one batch, without retries, and return the sends with their
-        offsets."""
+        """Produce the values of `sends`, each `["send", partition, value]`, as one batch without
+        retries. Return the list with each value replaced by `[offset, value]`."""
         batch, places = list[Record](), []
         for _, _, value in sends:
             text = b"%d" % value

@@ -31,7 +31,7 @@ def _outcomes() -> Iterator[None]:
 
 
 class StoreKeys:
-    """Implements `Keys` on one member of quorate's key-value store."""
+    """Reads and conditionally writes keys through one member of quorate's key-value store."""
 
     def __init__(self, address: str) -> None:
         self._store = metadata.blocking.connect(address, timeout=TIMEOUT_S)
@@ -60,7 +60,8 @@ class StoreKeys:
 
 
 class StoreChanges:
-    """Implements `Changing` on quorate's store: it writes and watches the keys below a prefix."""
+    """Writes and watches the keys below a fixed prefix, through one member of quorate's key-value
+    store."""
 
     def __init__(self, address: str) -> None:
         self._store = metadata.blocking.connect(address, timeout=TIMEOUT_S)

@@ -21,7 +21,8 @@ from jepsen.clients.client import Failed, Unknown
 from raftlog import launcher
 
 START_S: Final = 15
-"""Time limit for importing and creating the client."""
+"""The child process that runs a test client gets this many seconds to import the client's class,
+and as many to create the client."""
 LIMIT_S: Final = 15
 CLOSED_S: Final = 5
 PAUSED_S: Final = 30
@@ -35,10 +36,11 @@ class SubprocessClient:
     literals."""
 
     def __init__(self, client: str, *arguments: str, limit_s: int = LIMIT_S) -> None:
-        """`client` is `module:class`, and `limit_s` is the time limit of each operation.
+        """Start a child process that runs the test client `client`, given as `module:class`. Each
+        operation may take `limit_s` seconds.
 
-        The class's `arguments` may hold a password, so they go through the pipe, not the command
-        line.
+        The `arguments` for the class may hold a password, so they are sent to the child's standard
+        input, not put on its command line.
         """
         self._process = subprocess.Popen(
             launcher.command(__name__, str(limit_s), client),
@@ -67,7 +69,8 @@ class SubprocessClient:
     def pause(self) -> None:
         """Stop the child process with SIGSTOP until `resume`.
 
-        A helper shell resumes it after PAUSED_S at the latest, in case the run itself is killed.
+        A helper shell resumes it after a fixed time at the latest, in case the test runner is
+        killed meanwhile.
         """
         self._pause = subprocess.Popen(
             ["sh", "-c", _PAUSE, "sh", str(self.pid)],
@@ -106,7 +109,9 @@ class SubprocessClient:
 
 
 def main(limit_s: str, client_class: str) -> None:
-    """Run the client. SIGALRM ends the process after the time limit, even if Python is blocked."""
+    """Create the test client `client_class` in this child process, and execute the operations that
+    arrive on standard input. SIGALRM ends the process if one takes more than `limit_s` seconds,
+    even if Python is blocked."""
     signal.alarm(START_S)
     create = resolve_name(client_class)
     signal.alarm(0)

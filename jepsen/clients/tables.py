@@ -63,7 +63,8 @@ class TableClient:
             raise Unknown(name_of(error)) from error
 
     async def _connect(self) -> None:
-        """Connect to the leaders. If there is no topic, create it for the next operation."""
+        """Connect to the leaders of the compacted topic's partitions. If the topic does not exist,
+        create it for the next operation, and still raise the error."""
         try:
             for partition in range(PARTITIONS):
                 await self._client.connect(LeaderDestination(self._topic, partition))

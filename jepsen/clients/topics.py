@@ -27,8 +27,9 @@ happen."""
 
 
 class TopicsClient:
-    """An `AsyncClient` for the workload `admin`. A change's value is the topic and its new
-    state."""
+    """A test client that creates, grows, configures, deletes and lists topics. An operation that
+    changes a topic has the value `[name, [partition count, retention.ms]]`, or `[name, None]` for a
+    deletion."""
 
     def __init__(self, network: Network, broker: Address, replicas: int, prefix: str = "") -> None:
         """`prefix` is put before each topic name on the brokers, and does not appear in the

@@ -12,7 +12,8 @@ from jepsen.clients.client import Failed, Unknown
 from jepsen.clients.kafka import NAME, KafkaClient
 
 END_S: Final = 5.0
-"""The time limit for each step at the end of a transaction."""
+"""Committing, aborting, adding offsets to a transaction and initializing the producer may each take
+this many seconds."""
 TIMEOUT_MS: Final = 10_000
 """After this time, the coordinator aborts an abandoned transaction."""
 ABORTED_EVERY: Final = 10
@@ -63,7 +64,9 @@ class TransactionClient(KafkaClient):
             raise Failed("on purpose")
 
     def _read_again(self, before: dict[int, int], error: Exception) -> None:
-        """Rewind the consumer, so that the next operation polls the aborted one's records again."""
+        """After an aborted transaction, rewind the consumer to the offsets `before`, so that it
+        polls that transaction's records again. A member of a consumer group raises Unknown instead,
+        and so is replaced by a new client."""
         if self._member:  # only a new client does that
             raise Unknown(f"aborted: {error}") from error
         self._next = before

@@ -49,10 +49,12 @@ class Changing(Protocol):
     """
 
     def change(self, values: Mapping[str, int]) -> int:
-        """Write all values atomically, below PREFIX. Returns the revision."""
+        """Write `values` in one transaction, with the test's prefix before each key. Return the
+        store's revision after the write."""
 
     def watch(self, after: int) -> Watching:
-        """Watch for changes below PREFIX after a revision."""
+        """Start to watch the test's keys, and return the stream of their changes after the revision
+        `after`."""
 
     def close(self) -> None: ...
 
@@ -67,8 +69,9 @@ class WatchClient:
         self._quiet = 0
 
     def invoke(self, f: str, value: Any) -> Any:
-        """Execute `change`, given values by key, or `watch`, given the revision to continue
-        after."""
+        """Execute the operation named `f`. `change` writes the keys and values in `value`, and
+        returns the revision. `watch` returns the events after the revision `value`, and the
+        revision up to which they are complete."""
         if f == "change":
             return {"revision": self._store.change(value)}
         if self._listener is None or self._reached != value or self._quiet == QUIET:
@@ -134,7 +137,8 @@ class _Listener:
         self._kept.append(event)
 
     def close(self) -> None:
-        """End the stream, and wait for the thread."""
+        """Close the watch, and wait until the background thread that receives its events has
+        exited."""
         self._watching.close()
         while self._thread.is_alive():
             with suppress(Empty):  # the thread may be waiting for space in the queue

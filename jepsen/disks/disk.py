@@ -20,10 +20,10 @@ LARGEST: Final = 10
 
 
 class NodeDisk:
-    """The run's handle on the failing disk of one node.
+    """The handle through which a test injects faults into the disk of one node.
 
-    `files` is the node's data directory. `directory` holds the fault flags and the undo logs of
-    unsynced pages.
+    `files` is the node's data directory. `directory` holds the flags that switch the faults on, and
+    the old content of unsynced file pages, which a simulated power loss restores.
     """
 
     def __init__(self, directory: Path, files: Path) -> None:
@@ -68,7 +68,8 @@ class NodeDisk:
         return pages
 
     def forget_unsynced(self) -> None:
-        """Consider the current content of all files durable."""
+        """Treat the current content of all the node's files as synced, so that a later simulated
+        power loss does not revert it."""
         shutil.rmtree(self._undo)
         self._undo.mkdir()
 
@@ -100,8 +101,8 @@ class NodeDisk:
         return (path for path in self.files.rglob("*") if path.is_file())
 
     def _some(self, random: Random) -> tuple[Path, int] | None:
-        """Pick one of the largest files, with its size less preallocated zeros. Return None if none
-        has data."""
+        """Pick one of the node's largest files at random, to damage it. Return its path, and its
+        size without the preallocated zeros at its end; None if no file has data."""
         sizes = {path: len(path.read_bytes().rstrip(b"\0")) for path in self._all()}
         largest = sorted(filter(sizes.get, sizes), key=lambda path: (-sizes[path], path))[:LARGEST]
         if not largest:

@@ -7,12 +7,14 @@ from pathlib import Path
 from typing import Final
 
 ERROR: Final = 0
-"""While the byte at this index is 1, the next sync fails. The failure resets the byte."""
+"""A test controls a node's disk through a few bytes of shared memory. While the byte at this index
+is 1, the node's next sync fails, which resets the byte."""
 FULL: Final = 1
-"""While the byte at this index is 1, the disk is full: files cannot grow."""
+"""A test controls a node's disk through a few bytes of shared memory. While the byte at this index
+is 1, the disk is full: files cannot grow."""
 SLOW: Final = 2
-"""The byte at this index of the shared memory holds the delay of each sync and each read from the
-disk, in hundredths of a second."""
+"""A test controls a node's disk through a few bytes of shared memory. The byte at this index holds
+the delay of each sync and each read from the disk, in hundredths of a second."""
 MET: Final = 3
 """The bytes from this index on report back to the test: the node sets the byte at `MET + flag` when
 the fault `flag` (`ERROR`, `FULL` or `SLOW`) has affected one of its file operations."""

@@ -30,11 +30,13 @@ class UndoRecord(NamedTuple):
 
 
 class UndoLog:
-    """Logs the pages of an open file before they are changed, until the next sync."""
+    """Saves the old content of an open file's pages before they are changed, so that a simulated
+    power loss can restore it. A sync of the file discards what was saved."""
 
     def __init__(self, directory: Path, file: int, *, fresh: bool) -> None:
-        """`fresh` means that the file is new, so an existing log for its inode is stale and is
-        emptied."""
+        """Open the undo log (the saved old content of unsynced pages) of the file descriptor
+        `file`, in `directory`. `fresh` means that the file is new, so an existing log for its inode
+        is stale and is emptied."""
         self._file = file
         path = directory / str(os.fstat(file).st_ino)
         self._undo_log = os.open(path, os.O_RDWR | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, 0o600)
@@ -43,8 +45,8 @@ class UndoLog:
         self._noted: set[int] = set()
 
     def change(self, start: int, end: int) -> None:
-        """Log the pages between these byte offsets. Call this before they are written or
-        truncated."""
+        """Save the old content of the file's pages between these byte offsets, so that a simulated
+        power loss can restore it. Call this before they are written or truncated."""
         first, last = start // PAGE_BYTES, (max(start + 1, end) - 1) // PAGE_BYTES
         pages = [page for page in range(first, last + 1) if page not in self._noted]
         if not pages:
@@ -60,9 +62,10 @@ class UndoLog:
         self._noted.update(pages)
 
     def begin_sync(self) -> int:
-        """Note that a sync begins, and return the log's size as the argument for `end_sync`.
+        """Note that a sync of the file begins. Return the current size of its undo log (the saved
+        old content of unsynced pages), which the caller passes to `end_sync`.
 
-        The sync may miss later changes, so a page that changes from now on is logged again.
+        The sync may miss later changes, so a page that changes from now on is saved again.
         """
         self._noted = set()
         return os.fstat(self._undo_log).st_size

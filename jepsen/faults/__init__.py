@@ -86,7 +86,8 @@ def prepare(name: str, system: System) -> str:
     """Prepare a system for the named fault. Return why the fault is impossible, or "" if it is
     possible.
 
-    Unlike `Fault.prepare`, this knows the variant: even a single node has links to its clients.
+    The name's variant matters: a single node cannot be partitioned from peers, but
+    `partition:clients` can still cut it off from its clients.
     """
     kind = kind_of(name)
     if issubclass(kind, PartitionFault) and name.partition(":")[2] in OF_CLIENTS:

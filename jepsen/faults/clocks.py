@@ -12,7 +12,8 @@ from jepsen.systems.system import System
 
 JUMP_S: Final = 300.0
 DRIFT_S: Final = 0.5
-"""The largest change of a drifting clock per step."""
+"""In the fault that makes a node's wall clock drift, the clock is moved again and again, each time
+by at most this many seconds."""
 
 
 class ClockFault(Fault):

@@ -10,8 +10,8 @@ from jepsen.systems.system import System
 
 
 class Command(NodeFault):
-    """Calls the adapter's `own_fault` on some nodes. The suite cannot check what effect that
-    has."""
+    """A fault that the user implements: it calls the method `own_fault` of the system's adapter
+    with some nodes. The test cannot check what effect that has."""
 
     @classmethod
     def prepare(cls, system: System) -> str:

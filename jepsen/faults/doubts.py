@@ -1,5 +1,5 @@
-"""The messages of a verdict when a live run's faults have tested too little, with advice for
-each."""
+"""The messages that explain why a test is inconclusive because its faults were not injected or had
+no effect. Each one advises the user what to change."""
 
 from __future__ import annotations
 

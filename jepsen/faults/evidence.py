@@ -78,7 +78,8 @@ def states(system: System, nodes: Iterable[int]) -> States:
 
 
 def of_kill(before: States, after: States) -> Evidence:
-    """Judge a kill. It had an effect if some of its nodes were up before, and all are down now."""
+    """Decide whether killing some nodes had an effect, given the states of their processes before
+    and after. It had if some of them were up before, and all are down now."""
     if None in (*before.values(), *after.values()):
         return UNCHECKED
     if left := [node for node, state in after.items() if state != "down"]:
@@ -88,8 +89,8 @@ def of_kill(before: States, after: States) -> Evidence:
 
 
 def of_pause(before: States, after: States) -> Evidence:
-    """Judge a pause. It had an effect if some of its nodes were up before, and none is running
-    now."""
+    """Decide whether pausing some nodes had an effect, given the states of their processes before
+    and after. It had if some of them were up before, and none is running now."""
     if None in (*before.values(), *after.values()):
         return UNCHECKED
     if left := [node for node, state in after.items() if state == "running"]:
@@ -99,8 +100,8 @@ def of_pause(before: States, after: States) -> Evidence:
 
 
 def of_both(one: Evidence, other: Evidence) -> Evidence:
-    """Combine the evidence of a fault's two parts. The fault had an effect only if both parts
-    did."""
+    """Combine the evidence for a fault that does two things, such as pausing nodes and then killing
+    them. The fault had an effect only if both did."""
     for wanted in (False, None):
         if found := [each for each in (one, other) if each.had_effect is wanted]:
             return found[0]

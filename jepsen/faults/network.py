@@ -99,7 +99,8 @@ class TrafficEffect:
 
 
 class PartitionFault(Fault):
-    """A network partition: the links of one of the `SHAPES` are cut."""
+    """A fault that partitions the network in one of several patterns, such as one isolated node, an
+    isolated minority, a ring or a bridge."""
 
     variants = SHAPES
     effect: ClassVar[Effect] = "cut"
@@ -120,7 +121,8 @@ class PartitionFault(Fault):
         return [shape, *nodes]
 
     def steps(self, links: list[Link], random: Random) -> list[list[Link]]:
-        """Return the links to disturb in each step. The steps repeat until the fault ends."""
+        """Return the sets of network links that this fault disturbs one after the other, in a
+        cycle, until it ends. A plain partition has a single set: all of `links`."""
         return [links]
 
     def change(self, system: System) -> None:

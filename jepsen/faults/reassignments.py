@@ -24,8 +24,8 @@ class Reassign(Fault):
         return system.no_reassignments
 
     def begin(self, system: System) -> Any:
-        """Request the first reassignment. Return a list with the reason if that failed, else an
-        empty one."""
+        """Start the fault by asking the system to move some partitions to random nodes. Return a
+        list with the reason if the request failed, and else an empty one."""
         self._evidence = UNCHECKED
         self._before: dict[Hashable, set[int]] = {}
         return self._move(system)

@@ -1,4 +1,5 @@
-"""Defines `Fault`, and schedules faults as rotating random subsets of the selected ones."""
+"""Defines the base class of faults, and the schedules that say when each is injected. The usual
+schedule repeatedly injects a random subset of the faults that the user has selected."""
 
 from __future__ import annotations
 
@@ -17,7 +18,8 @@ CALM_S: Final = (1.0, 5.0)
 LASTS_S: Final = (0.5, 8.0)
 SHARE_MAX: Final = 0.6
 AT_A_TIME: Final = 2.4
-"""Average number of simultaneous faults, independent of the number of selected ones."""
+"""On average, the random schedule injects at most this many faults together, however many the user
+has selected."""
 RECOVERY_S: Final = 6.0
 ALONE_S: Final = 4.0
 """A requested fault that the random schedule has left out runs alone for this many seconds."""
@@ -32,12 +34,14 @@ class Fault:
     """A fault to inject into a system. `System.heal` ends it, unless it has its own `end`."""
 
     variants: ClassVar[Collection[str]] = ()
-    """The variants that a user can select. Without a selection, a random one is used each time."""
+    """The variants of this fault that a user can select after a colon, such as `ring` in
+    `partition:ring`. Without a selection, a random one is used each time."""
     changes_s: ClassVar[float] = inf
-    """Interval of the calls to `change` during the fault."""
+    """While the fault lasts, its method `change` is called every this many seconds, for example to
+    make links flap."""
     effect: ClassVar[Effect | None] = None
-    """What the fault does to links, if anything. A run only sets up faulty links if a fault needs
-    them."""
+    """What this fault does to network traffic (`cut`, `slow`, `loss` or `reorder`), or None. A test
+    only sets up proxies or network namespaces if one of its faults needs them."""
 
     def __init__(self, random: Random, variant: str = "") -> None:
         self.random = random
@@ -61,8 +65,8 @@ class Fault:
         """Collect evidence of the effect, just before this fault and the simultaneous ones end."""
 
     def end(self, system: System) -> None:
-        """Undo whatever `System.heal` does not undo. This is also called for a fault that is not in
-        force."""
+        """End the parts of this fault that restarting and resuming the nodes does not end, such as
+        a network partition. This is also called for a fault that is not in force."""
 
     def evidence(self, system: System) -> Evidence:
         """Return whether the fault has had an effect since `begin`. This is called after the
@@ -76,8 +80,8 @@ class Fault:
 
 
 class FaultSet(NamedTuple):
-    """One step of a schedule: after a calm of `after_s`, these faults last together for
-    `lasts_s`."""
+    """One item of a fault schedule: after `after_s` seconds without faults, the named `faults` are
+    injected together, and last for `lasts_s` seconds."""
 
     after_s: float
     faults: Sequence[str]

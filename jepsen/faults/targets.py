@@ -16,12 +16,13 @@ GROUPS: Final[dict[str, Callable[[int], int]]] = {
     "majority": lambda nodes: nodes // 2 + 1,
     "all": lambda nodes: nodes,
 }
-"""Each entry computes how many nodes a fault affects, given the size of the cluster."""
+"""Maps each variant of a node fault, as in `kill:minority`, to a function that computes from the
+cluster's size how many nodes it affects."""
 
 
 def shuffled(system: System, random: Random, leader_first: bool) -> list[int]:
-    """Return all nodes in random order, with the leader first if requested, and else half of the
-    time."""
+    """Return the system's nodes in random order. The leader is moved to the front always if
+    `leader_first` is set, and otherwise in half of the calls."""
     nodes = random.sample(system.nodes, len(system.nodes))
     leader = system.leader() if random.random() < 0.5 or leader_first else None
     return sorted(nodes, key=lambda node: node != leader)

@@ -51,9 +51,10 @@ class NodeProcess(Protocol):
 
 
 class Host(Protocol):
-    """The machine on which a node runs. The methods may raise Unsuitable.
+    """The machine on which a node under test runs. The methods may raise Unsuitable.
 
-    Paths are given as they are on the machine of the run. A remote host translates them.
+    Callers give paths as they are on the machine that controls the test. A remote host translates
+    them.
     """
 
     is_local: bool
@@ -62,10 +63,12 @@ class Host(Protocol):
         """Return whether the program is in the machine's PATH."""
 
     def upload(self, path: Path) -> None:
-        """Make a file or directory from outside the run's directory available to commands."""
+        """Make a local file or directory, which is outside the test's own directory, available to
+        the commands that run on the node's machine."""
 
     def collect(self, pattern: str) -> None:
-        """At the end, fetch the files that match, such as `1/logs/*`, into the run's directory."""
+        """Arrange that the node's files that match `pattern`, such as `1/logs/*`, are copied into
+        the test's local directory when the test ends."""
 
     def execute(self, command: Sequence[str]) -> tuple[int, str]:
         """Run a command in the run's directory until it exits, and return its exit code and

@@ -53,7 +53,8 @@ class Reaper:
         directory: Path | None = None,
         environment: Mapping[str, str] | None = None,
     ) -> subprocess.Popen[bytes]:
-        """Start a node in its own process group, so that Ctrl-C only reaches the run."""
+        """Start a node under test in its own process group, so that Ctrl-C only reaches the test
+        runner, and not the node."""
         return subprocess.Popen(
             ["sh", "-c", _NODE, "sh", str(self._base), *command],
             stdin=self._process.stdin,
@@ -70,7 +71,8 @@ class Reaper:
         return ProcessTree(pid, self._base + pid)
 
     def keep(self, nodes: Iterable[int]) -> None:
-        """Replace the reaper's list of running nodes by these process ids."""
+        """Set the process ids of the nodes that the reaper (a helper process) will kill if the test
+        runner dies. This replaces all earlier ids."""
         self._tell(" ".join(["only", *map(str, nodes)]))
 
     def forget(self, node: int) -> None:

@@ -29,7 +29,8 @@ MARKER: Final = '{ ulimit -S -w "$mark" || ulimit -S -x "$mark"; } 2>/dev/null'
 """This shell code tags a shell and all its descendants with the number `$mark`, by setting it as
 their resource limit on file locks. dash and bash use different `ulimit` options for that limit."""
 SIGNAL_S: Final = 5.0
-"""How long to wait for the effect of a signal."""
+"""After pausing or killing a node's processes, wait at most this many seconds until they have
+stopped or exited."""
 BRIEF_STOP_S: Final = 0.5
 """Before SIGTERM is sent, a node's processes get at most this many seconds to stop on SIGSTOP. The
 wait is short because processes of other users cannot be signalled, and so never stop."""
@@ -86,10 +87,11 @@ def _processes() -> Iterator[_Process]:
 
 
 class _Census:
-    """Lists all processes with their resource limits, and shares each scan between threads.
+    """Scans this machine for all processes and their resource limits, and shares each scan between
+    threads.
 
-    Threads that ask during one scan share the next, so that killing a thousand trees does not take
-    a thousand scans.
+    Threads that ask during one scan share the next, so that killing the processes of a thousand
+    nodes does not take a thousand scans.
     """
 
     def __init__(self) -> None:
@@ -187,8 +189,8 @@ class ProcessTree:
         _send(reversed(self._members()), signal.SIGCONT)
 
     def terminate(self) -> None:
-        """Send SIGTERM to all processes. They are stopped meanwhile, or a new child could miss the
-        signal."""
+        """Send SIGTERM to all of a node's processes. They are paused with SIGSTOP while that
+        happens, because a newly forked child could otherwise miss the signal."""
         members = self._stop(BRIEF_STOP_S)
         self.include(*members)
         _send(members, signal.SIGTERM)

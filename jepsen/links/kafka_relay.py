@@ -24,7 +24,8 @@ from partitions.wire import ApiKey
 REQUEST_BYTES_MAX: Final = 100 * 1024 * 1024
 """This is Kafka's default for `socket.request.max.bytes`."""
 AGAIN: Final = ErrorCode.NOT_ENOUGH_REPLICAS
-"""The relay answers with this error when it wants the client to retry."""
+"""The test proxy answers a Produce request with this retriable error if it has failed the
+producer's preceding batch, so that the client sends both again in order."""
 
 
 @dataclass(slots=True)
@@ -62,12 +63,14 @@ class RequestFaults:
             self._faults[key].append(_RequestFault(error, times))
 
     def lose_next(self, key: ApiKey, times: float = 1) -> None:
-        """Let the broker execute the next requests, but drop the responses and connections."""
+        """Let the broker execute the next `times` requests of the API `key`, but drop each response
+        and close the client's connection."""
         with self._lock:
             self._faults[key].append(_RequestFault(None, times))
 
     def delay(self, keys: Iterable[ApiKey], seconds: float) -> None:
-        """Delay these requests, and therefore also later requests of the same connection."""
+        """Delay each request of the APIs `keys` by `seconds` on its way to the broker. That also
+        holds up later requests of the same connection."""
         with self._lock:
             self._delays_s |= dict.fromkeys(keys, seconds)
 
@@ -116,7 +119,8 @@ class _Open(NamedTuple):
 
 
 class KafkaRelay:
-    """A `Relay` that applies the planned `RequestFaults` to one connection."""
+    """Inspects the Kafka traffic of one proxied connection, and injects the faults that a test has
+    planned: error responses, lost responses and delays."""
 
     def __init__(self, request_faults: RequestFaults) -> None:
         self._request_faults = request_faults
@@ -144,8 +148,9 @@ class KafkaRelay:
             yield CLOSED
 
     def _answer(self) -> Iterator[RelayedChunk]:
-        """Yield the relay's own responses that no longer wait for an earlier response of the
-        broker."""
+        """Yield the error responses that this proxy has made up in place of the broker, and that
+        can be sent now. Each has to wait until all earlier requests of the connection are
+        answered."""
         while self._open and (answer := self._open[0].answer) is not None:
             self._open.popleft()
             yield RelayedChunk(answer, to_client=True)

@@ -1,4 +1,5 @@
-"""Selects the kind of links for a run."""
+"""Selects how a test injects network faults on one machine: with network namespaces or with TCP
+proxies."""
 
 from __future__ import annotations
 
@@ -12,12 +13,14 @@ from jepsen.links.links import Effect, Links
 
 class Kind(NamedTuple):
     missing: Callable[[], str | None]
-    """Returns the reason if this machine cannot have such links, else None."""
+    """This function returns why this machine cannot use this way of injecting network faults
+    (network namespaces or TCP proxies), or None if it can."""
     lacks: Callable[[], Mapping[Effect, str]]
     """This function returns the network faults (such as `loss`) that this implementation of links
     cannot inject, each with the reason. It creates no links."""
     between: Callable[[int], AbstractContextManager[Links]]
-    """Creates links between this many nodes, as a context manager."""
+    """This function takes the number of nodes, and returns a context manager that sets up a network
+    between them into which faults can be injected."""
 
 
 KINDS: Final = {
@@ -30,9 +33,11 @@ default, a run uses the one that supports most of its faults, or the first in a 
 
 @contextmanager
 def open_links(kind: str | None, nodes: int, effects: Collection[Effect] = ()) -> Iterator[Links]:
-    """Create links of this kind, or of the best kind for these effects.
+    """Set up a network for this many nodes into which faults can be injected. `kind` is
+    `namespaces` or `proxies`; None selects the one that supports most of the network faults
+    `effects`.
 
-    If no kind is possible, the links cannot be disturbed, and give the reason.
+    If this machine supports neither, yield a plain network that cannot have faults, and says why.
     """
     reasons = {name: KINDS[name].missing() for name in (KINDS if kind is None else [kind])}
     able = [name for name, reason in reasons.items() if reason is None]

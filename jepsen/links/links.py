@@ -12,7 +12,8 @@ from jepsen.links.relay import PassThrough, Relay
 from raftlog.addresses import join
 
 CLIENT: Final = 254
-"""In a link, this node number stands for all clients, which run on the suite's own host."""
+"""A network link is a pair of node numbers. This number stands for all clients, which run on the
+machine that controls the test."""
 Link = tuple[int, int]
 """A link is a pair of sender and receiver, so it has one direction."""
 Effect = Literal["cut", "slow", "loss", "reorder"]
@@ -35,7 +36,8 @@ class Links:
     """
 
     kind: ClassVar[str | None] = None
-    """The name of this implementation in `kinds.KINDS` and in the results of a run."""
+    """The name of this way to inject network faults (`namespaces`, `proxies` or `ssh`), as a test's
+    results record it. It is None for a network without faults."""
     is_local: ClassVar[bool] = True
     """Whether the nodes run on the same machine as the suite."""
 
@@ -46,7 +48,8 @@ class Links:
         self._lock = Lock()
 
     def lacks(self) -> Mapping[Effect, str]:
-        """Return the effects that these links cannot have, each with the reason."""
+        """Return the network faults, such as `loss` or `reorder`, that this network cannot inject,
+        each with the reason."""
         return self._lacks
 
     def address(self, node: int) -> str:
@@ -66,9 +69,11 @@ class Links:
         return join(self.listens(node), port)
 
     def publish(self, node: int, port: int, relay: Callable[[], Relay] = PassThrough) -> None:
-        """Make this port reachable. Call it before the node starts.
+        """Make a node's port reachable for clients and other nodes through the test's network. Call
+        it before the node starts.
 
-        `relay` only has an effect with proxies.
+        If that network consists of TCP proxies, `relay` creates a filter for the data of each
+        connection. Otherwise it is ignored.
         """
 
     def enter(self, node: int) -> Sequence[str]:
@@ -87,10 +92,11 @@ class Links:
         """Register the process of a node. Its children belong to the node too."""
 
     def disturb(self, effect: Effect, links: Iterable[Link], cause: Hashable = None) -> None:
-        """Apply an effect to exactly these links on behalf of `cause`, replacing its earlier
-        selection.
+        """Apply the network fault `effect` to exactly these `links`. `cause` identifies the caller,
+        and the call replaces the links that this caller gave before, so an empty list ends its
+        fault.
 
-        Causes are independent: a link stays disturbed as long as any cause selects it.
+        Callers are independent: a link stays disturbed as long as any of them lists it.
         """
         affected = frozenset(links)
         with self._lock:

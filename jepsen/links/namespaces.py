@@ -24,10 +24,11 @@ ACTIONS: Final[dict[Effect, str]] = {
     "loss": "numgen random mod 10 < 3 {count} drop",
     "slow": "{count}",
 }
-"""The nftables action for each effect. `slow` only counts here: the bridge's ports add the
-delay."""
+"""Maps each network fault to the nftables action that injects it, and counts the affected packets.
+The action for `slow` only counts, because netem adds the delay."""
 NETEM_DELAY = "{0:g}ms {0:g}ms".format(sum(SLOW_S) / 2 * 1000)
-"""The arguments of netem's `delay`: the average latency and its variation."""
+"""These arguments of netem's `delay` make a link slow: the average added latency, and its
+variation."""
 _SUBNETS = 256
 _PEERS = "peers"
 """The nftables counter of this name counts all packets between nodes."""
@@ -42,7 +43,8 @@ flush chain bridge faults forward
 
 
 def missing() -> str | None:
-    """Returns the reason if this machine cannot have such a network, else None."""
+    """Return why this machine cannot run the nodes in network namespaces that are joined by a
+    filtering bridge, or None if it can."""
     if os.geteuid() != 0:
         return "only root can create network namespaces"
     absent = [tool for tool in TOOLS if shutil.which(tool) is None]
@@ -62,7 +64,8 @@ def missing() -> str | None:
 
 
 def lacks() -> dict[Effect, str]:
-    """Return the effects that namespaces cannot have on this machine, each with the reason."""
+    """Return the network faults, such as `reorder`, that cannot be injected with network namespaces
+    on this machine, each with the reason."""
     always: dict[Effect, str] = {"reorder": "only --links proxies can reorder requests"}
     if shutil.which("tc") is None:
         return always | {"slow": "not installed: tc (Debian: iproute2)"}
@@ -73,9 +76,11 @@ def lacks() -> dict[Effect, str]:
 
 
 class Switch(Links):
-    """Links over a bridge between one network namespace per node. Create it with `open_switch`.
+    """A test network in which each node has its own network namespace, and a Linux bridge between
+    them drops or delays packets. Create it with `open_switch`.
 
-    The nodes are the hosts 1 to `hosts`, and the suite's own process is the host CLIENT.
+    The nodes are numbered from 1 to `hosts`. The test's own process, which runs the clients, is
+    attached to the bridge too.
     """
 
     kind = "namespaces"
@@ -187,7 +192,8 @@ def _rule(effect: Effect, link: Link, source: str, destination: str) -> str:
 
 
 def _counted(name: str, source: str, destination: str, action: str) -> str:
-    """Return the nftables commands for a rule with a named counter, which outlasts the rule."""
+    """Return the nftables commands that apply `action` to packets from `source` to `destination`,
+    and count them in the counter `name`. The counter keeps its value when the rule is removed."""
     action = action.format(count=f"counter name {name}")
     return (
         f"add counter bridge faults {name}\n"

@@ -35,7 +35,8 @@ def _has_aliases() -> bool:
 
 
 def lacks() -> dict[Effect, str]:
-    """Return the effects that proxies cannot have, each with the reason."""
+    """Return the network faults that TCP proxies cannot inject (packet loss), each with the
+    reason."""
     return {"loss": "only links between network namespaces can lose packets, which needs root"}
 
 
@@ -80,8 +81,8 @@ class Proxies(Links):
         self._pids[node] = pid
 
     def hits(self, effect: Effect, links: Iterable[Link]) -> int:
-        """Count the packets that an effect has hit. Each read of a proxy, or new connection, is a
-        packet."""
+        """Return how many packets the network fault `effect` has affected on these links. A proxy
+        sees no real packets, so each read from a socket and each new connection counts as one."""
         return sum(self._directions[link].hits[effect] for link in links)
 
     def is_bypassed(self) -> bool:

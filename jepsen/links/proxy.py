@@ -46,7 +46,8 @@ log = logging.getLogger(__name__)
 
 
 class Direction:
-    """One direction of a link, shared by all its connections."""
+    """The current faults (a cut, a delay or reordering) of the traffic from one node or client to
+    another. All proxied connections between the two share this object."""
 
     def __init__(self) -> None:
         self.delay_s: Delay = NO_DELAY
@@ -78,7 +79,8 @@ class Direction:
 
 
 class Directions(NamedTuple):
-    """The two directions of one connection's link."""
+    """The current network faults of a proxied connection, for each direction: to the server and to
+    the client."""
 
     to_server: Direction
     to_client: Direction
@@ -105,7 +107,8 @@ class DeliveryQueue:
         self._put, self._parts = trio.open_memory_channel[tuple[float, bytes]](WAITING_MAX)
 
     async def put(self, data: bytes, after_s: float = 0.0) -> None:
-        """Queue data; an empty value ends the queue."""
+        """Queue `data` for the proxy to send on, after `after_s` seconds plus any injected latency.
+        Empty data marks the end of the stream."""
         due = trio.current_time() + after_s + random.uniform(*self._direction.delay_s)
         if self._direction.delay_s != NO_DELAY:
             self._direction.hits["slow"] += 1
@@ -116,7 +119,8 @@ class DeliveryQueue:
         await self._put.send((self._due, data))
 
     async def deliver(self) -> None:
-        """Send the queued data, and return at the end of the queue."""
+        """Send the data that the proxy has queued for one side of a connection, subject to the
+        injected network faults. Return at the end of the stream."""
         async for due, data in self._parts:
             if due > trio.current_time():
                 await trio.sleep_until(due)
@@ -132,7 +136,8 @@ class DeliveryQueue:
                 return
 
     async def _next(self) -> bytes | None:
-        """Take the next chunk from the queue, or return None if none arrives within OVERTAKEN_S."""
+        """Take the next chunk of data that the proxy has queued, so that it can overtake the
+        current one. Return None if none arrives within a short time."""
         with trio.move_on_after(OVERTAKEN_S):
             return (await self._parts.receive())[1]
         return None

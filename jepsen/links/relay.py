@@ -26,7 +26,8 @@ class Relay(Protocol):
     """Decides what a proxy forwards, to which side and when, for the data of one connection."""
 
     def from_client(self, data: bytes) -> Iterable[RelayedChunk]:
-        """Return the chunks to send for data from the client. They may include a direct answer."""
+        """Given `data` that a proxy has read from the client, return the chunks that it should
+        send. They usually go to the server, but may also answer the client directly."""
 
     def from_server(self, data: bytes) -> Iterable[RelayedChunk]:
         """Return the chunks to send for data from the server."""

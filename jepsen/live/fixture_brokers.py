@@ -57,8 +57,8 @@ class Brokers(Quorate):
         self.request_faults = RequestFaults()
         self.relay = partial(KafkaRelay, self.request_faults)
         self.chosen: int | None = None
-        """The broker that the next fault should target. `leader` returns it, because faults prefer
-        the leader."""
+        """The broker that the next fault should target. Faults aim at the node that the method
+        `leader` names, so that method returns this broker, whether it leads or not."""
 
     def settings(self, node: int) -> dict[str, str | int]:
         copies = min(3, len(self.nodes))
@@ -166,7 +166,8 @@ class FaultInjector:
             self._story.append(f"{monotonic() - self._began:6.2f} s  {text}")
 
     def begin(self, fault: str, topic: str, partition: int) -> int:
-        """Inject a fault of the suite, like `partition:clients`, into the leader of a partition."""
+        """Inject the named fault, such as `kill:one` or `partition:clients`, into the leader of a
+        topic's partition. Return a number with which `end` ends the fault."""
         return self._begin(fault, self._brokers.leader_of(topic, partition))
 
     def begin_at_coordinator(self, fault: str, group: str) -> int:
@@ -247,7 +248,8 @@ class Schedule:
 
 
 class Commands:
-    """Executes the commands on standard input, until it ends."""
+    """Reads a test's requests for faults from standard input, as lines of JSON, and carries them
+    out on the fixture's brokers until the input ends."""
 
     def __init__(self, brokers: Brokers) -> None:
         self._brokers = brokers

@@ -26,7 +26,8 @@ class StoreCluster:
     """
 
     def __init__(self, system: StoreSystem, stack: ExitStack) -> None:
-        """The connections to the members are closed when `stack` closes."""
+        """Connect to the members of the running key-value store `system`. The connections are
+        closed when `stack` closes."""
         self.system = system
         self.addresses = [system.for_clients(node) for node in NODES]
         """The program under test connects to these addresses, which lead through links that can be
@@ -40,7 +41,8 @@ class StoreCluster:
             for node, address in zip(NODES, direct, strict=True)
         }
         self._cuts: dict[object, set[int]] = {}
-        """The members that each cut separates from the others."""
+        """For each network partition that is in force, this holds the members (or the clients) that
+        it isolates."""
 
     def leader(self) -> str:
         """Wait until all members that are not cut off agree on a leader, and return its address."""
@@ -103,7 +105,8 @@ class StoreCluster:
         return self.leader()
 
     def heal(self) -> None:
-        """End all cuts, and return when all members know their leader."""
+        """End all network partitions, and return when all members of the key-value store know their
+        leader."""
         for cut in list(self._cuts):
             self._end(cut)
         self.leader()

@@ -35,7 +35,8 @@ class LeaderChangeWatch:
             await trio.to_thread.run_sync(self._look)
 
     async def keep_looking(self) -> None:
-        """Poll the leaders during a fault, since a former leader may lead again after the heal.
+        """Keep asking the system for its leaders while a fault lasts. Asking only afterwards could
+        miss a change, since the former leader may lead again by then.
 
         A call that waits for a paused node is abandoned, so that it does not prolong the fault.
         """

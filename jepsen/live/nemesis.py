@@ -62,13 +62,15 @@ class LiveNemesis:
         self._witness = witness
         self._leaders = leaders
         self._begun: dict[str, tuple[Any, int]] = {}
-        """The targets and the times of the current faults."""
+        """Maps the name of each fault that is in force to its targets and the time of its start, in
+        nanoseconds."""
         self._writes: Callable[[], int] = int
         """This function returns how many writes have succeeded since faults stopped all nodes. The
         default, `int`, is simply a function that returns 0."""
 
     async def run(self, fault_sets: Iterable[FaultSet]) -> None:
-        """Run the schedule, until it ends or until cancelled."""
+        """Inject each of the `fault_sets` (faults that occur together) in turn, and heal it before
+        the next. Stop when none is left, or when cancelled."""
         try:
             for fault_set in fault_sets:
                 await self._rest(fault_set.after_s)

@@ -16,12 +16,14 @@ from raftlog import launcher
 
 PAUSE_S: Final = 1.0
 SHARE: Final = 0.1
-"""Checks may take at most this share of the time. Each one reads the history from the beginning."""
+"""While a test runs, its history is checked repeatedly for anomalies. Each check reads the whole
+history, so the checks are spaced out to take at most this fraction of the time."""
 log = logging.getLogger(__name__)
 
 
 async def check_periodically(directory: Path, found: Callable[[dict[str, int]], object]) -> None:
-    """Check until cancelled, and report the number of occurrences of each anomaly to `found`."""
+    """Check the growing history in `directory` for anomalies again and again, until cancelled. If
+    there are any, call `found` with the number of occurrences of each."""
     start = partial(
         trio.run_process,
         launcher.command("jepsen.checker_process", str(directory)),

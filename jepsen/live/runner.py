@@ -52,7 +52,8 @@ WATCH_S: Final = 2.0
 POLL_S: Final = 0.2
 BEFORE_HEAL: Final = "no fault now"
 ALWAYS_EFFECTIVE: Final = ("kill", "pause")
-"""Faults that have an effect on any system, unless another fault has taken their nodes down."""
+"""These faults must have an effect on any system, unless another fault has already taken their
+target nodes down. If they never do, the test is inconclusive."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,7 +70,8 @@ class LivePlan:
     """If set, each fault runs once and alone for this many seconds, and the time limit is
     ignored."""
     fail_fast: bool = False
-    """Whether the run stops at the first anomaly that a periodic check finds."""
+    """Whether the test stops as soon as one of the checks of the history that are made while it
+    runs finds an anomaly."""
     pace: float = 1.0
     """Scales the schedule: at a pace of 2, faults are twice as frequent and last half as long."""
     start_timeout_s: float | None = None
@@ -125,15 +127,16 @@ class LiveRun(RunContext):
         """The faults that the user requested by name, and that still have to be injected. A fault
         stays here if it had no effect because the time limit or another fault got in its way."""
         self._random_until_ns = inf
-        """The history's time at which the random faults end. It is infinite while they are not
-        running."""
+        """The time, in nanoseconds since the test began, at which the random schedule of faults
+        ends. It is infinite while that schedule is not running."""
         self._leaders = LeaderChangeWatch(system)
         self._has_failed_over = True
         """This becomes False if the run was to begin by isolating the leader, to force a failover,
         but found no leader."""
         self._recent: set[int | str] = set()
-        """The client processes that have invoked an operation since the last call of
-        `count_writes`."""
+        """The client processes that have invoked an operation since the test began to count the
+        writes that succeed during a fault. Only their writes count, since earlier ones were already
+        in flight."""
         self._writes = 0
         self._writing: dict[int | str, int] = {}
         """For each process that is waiting for a write, the time at which it invoked that write."""
@@ -190,7 +193,8 @@ class LiveRun(RunContext):
             self._enough.cancel()
 
     async def run(self) -> None:
-        """Run inside an existing event loop, without progress and periodic checks."""
+        """Run the workload, the faults and the final reads in the caller's trio event loop. Unlike
+        `go`, this neither reports progress nor checks the history along the way."""
         self._began_ns = time.monotonic_ns()
         numbers = range(self._plan.clients)
         async with trio.open_nursery() as nursery:
@@ -227,8 +231,8 @@ class LiveRun(RunContext):
         await trio.sleep(seconds)
 
     def new_client(self, number: int) -> AsyncClient:
-        """Create a client. Clients are spread over the nodes; after the heal, over those still
-        up."""
+        """Create the client with this number, and choose its node. Clients are spread evenly over
+        the nodes; once all faults have ended, only over the nodes that are still up."""
         nodes, ended = self._system.nodes, self._ended()
         nodes = [node for node in nodes if node not in ended] or nodes
         node = self._nodes[number] = nodes[number % len(nodes)]
@@ -416,7 +420,8 @@ class _InThreads:
             client.close()
 
     def _close_abandoned(self) -> None:
-        """Close an abandoned client once its call returns.
+        """Close a client that was given up because its operation timed out or was cancelled, as
+        soon as that operation returns.
 
         A consumer would otherwise go on sending heartbeats, and its group could not be deleted.
         """

@@ -76,8 +76,9 @@ def go_on_with_a_bad_log(patch: Patch) -> None:
 
 @mutant()
 def let_engines_stand(patch: Patch) -> None:
-    """Plant a bug: the broker's event loop swallows the OSError of a full disk. The Raft work that
-    raised the error is left half done, and the broker neither handles that nor stops."""
+    """Plant a bug: when a full disk raises an OSError during Raft's processing, the broker's event
+    loop swallows the error. The processing is left half done, and the broker neither recovers nor
+    exits."""
 
     def swallow(self: GuardedReactor, callback: Callable[..., object], *args: object) -> None:
         with suppress(OSError):
@@ -91,8 +92,7 @@ def let_engines_stand(patch: Patch) -> None:
 @mutant()
 def let_the_wal_grow(patch: Patch) -> None:
     """Plant a bug: the write-ahead log can grow without limit. It does not slow writers down, and
-    does not run the job that reuses or removes its old files while more of them wait to be
-    recycled."""
+    as long as it has surplus old files, it stops recycling and deleting them."""
     prepare = Wal.prepare_spare_job
 
     def when_idle(self: Wal, **options: Any) -> Callable[[], None] | None:

@@ -82,7 +82,9 @@ class FaultyFile(OsFile):
 
 
 def replace_disk(patch: Patch, directory: Path) -> None:
-    """Make all files that this process opens from now on obey the `NodeDisk` in `directory`."""
+    """Make all files that this process opens from now on subject to injected disk faults.
+    `directory` has the flags with which a test makes the disk full, slow or failing, and receives
+    the old content of unsynced pages, for a simulated power loss."""
     flags, undo_path = map_flags(directory / "flags"), directory / "notes"
     volume = OsFileSystem.volume
 

@@ -67,8 +67,11 @@ def know_replicas_by_their_group_alone(patch: Patch) -> None:
 @mutant()
 def begin_new_groups_in_old_terms(patch: Patch) -> None:
     """Plant a bug: after a cluster is restored from disk snapshots, newly created Raft groups begin
-    in the lowest term. A group that only a later snapshot of some disk contains then reuses terms
-    in which it has already written entries."""
+    in the lowest term, instead of one that has never been used.
+
+    The snapshots may be of different ages. If a disk with a later snapshot already has entries of
+    such a group, the new group writes different entries in the same terms.
+    """
     patch.setattr(broker, "lowest_term", lambda recovery: 0)
 
 
@@ -81,9 +84,9 @@ def trust_committed_entries(patch: Patch) -> None:
 
 @mutant()
 def store_no_timelines(patch: Patch) -> None:
-    """Plant a bug: a broker keeps only in memory which processes have run on each peer's data
-    directory. Restored from a snapshot of its running disk, it cannot recognize a peer that runs on
-    a stale copy of a directory."""
+    """Plant a bug: a broker does not save to disk its record of each peer's restarts, by which it
+    recognizes a peer that runs on a stale copy of a data directory. If the broker is then restored
+    from a disk snapshot that was taken while it ran, it accepts such a peer."""
     patch.setattr(KnownTimelines, "_store", lambda self, replica: None)
 
 

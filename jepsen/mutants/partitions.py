@@ -138,9 +138,9 @@ def wait_for_tcp(patch: Patch) -> None:
 
 @mutant()
 def hide_what_the_controller_does_not_hear(patch: Patch) -> None:
-    """Plant a bug for brokers that are cut off from the controller alone: they do not reach it
-    through other brokers, and so get fenced. Clients are then no longer told of the partitions that
-    these brokers still lead."""
+    """Plant a bug: a broker that is cut off only from the controller does not reach it through
+    other brokers, as it should, and so gets fenced. Metadata responses then omit it as the leader
+    of the partitions that it still leads."""
     patch.setattr(PeerReachability, "connected_nodes", lambda self: [])
     patch.setattr(PartitionLeadership, "is_live", lambda self, broker: not broker.fenced)
 

@@ -17,8 +17,8 @@ from raftlog.engine import Group, reconfiguration
 
 @mutant()
 def delete_replicas_before_the_move(patch: Patch) -> None:
-    """Plant a bug: a broker deletes a replica as soon as it is unassigned, before the move has
-    finished."""
+    """Plant a bug: a broker deletes its replica of a partition as soon as a reassignment away from
+    it begins, before the new replicas have caught up."""
     reassigned = ReplicaManager._reassigned
 
     def hasty(self: ReplicaManager, group: int, partition: Any) -> None:

@@ -72,9 +72,12 @@ def skip_references_of_offline_groups(patch: Patch) -> None:
 
 @mutant()
 def keep_entries_again(patch: Patch) -> None:
-    """Plant a bug: each startup rebuilds the side files that preserve an offline replica's last
-    Raft entries, and ignores the batches already saved there. A batch is then lost if its segment
-    file has been truncated in the meantime."""
+    """Plant a bug: a broker loses batches that it had saved for an offline replica.
+
+    When a storage error takes a replica offline, its last Raft entries are preserved in separate
+    files. With the bug, each startup rebuilds those files and ignores the batches in them. A batch
+    is then lost if its segment file has been truncated in the meantime.
+    """
     right = KeptEntries._with_payloads
     patch.setattr(KeptEntries, "_with_payloads", lambda self, records, _: right(self, records, []))
     skip_references_of_offline_groups(patch)

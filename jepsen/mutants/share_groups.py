@@ -92,8 +92,8 @@ def take_offsets_for_records(patch: Patch) -> None:
 
 @mutant()
 def forget_backoff_on_failover(patch: Patch) -> None:
-    """Plant a bug: after a failover, the new leader redelivers the records that a share group's
-    consumers have released at once, before their retry backoff is over."""
+    """Plant a bug: after a failover, a partition's new leader ignores the retry backoff of records
+    that a share group's consumers have released, and redelivers them immediately."""
     patch.setattr(SharePartition, "_loaded", lambda self, now_us, records: records)
 
 
@@ -136,8 +136,8 @@ def count_deleted_records_as_done(patch: Patch) -> None:
 @mutant()
 def report_uncommitted_sequences(patch: Patch) -> None:
     """Plant a bug: a leader includes uncommitted batches when it reports a producer's last sequence
-    number. The tool that replays a dead-letter topic then believes that its batch has arrived,
-    although a failover can still lose it."""
+    number. quorate's tool for producing dead-lettered records again relies on that number, and so
+    believes that its batch has arrived, although a failover can still lose it."""
 
     def hasty(replica: Any, producer_id: int, *, leads: bool) -> int:
         known = {each.producer_id: each.last_sequence for each in replica.active_producers()}

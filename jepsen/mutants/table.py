@@ -29,7 +29,8 @@ class Mutant(NamedTuple):
     name: str
     patch: Break
     fault: int
-    """The number of this kind of bug in `BUGS`, or 0 if it is not listed there."""
+    """The number under which this mutant's kind of bug, such as "checksums not verified", appears
+    in the list of bugs that the tests must detect (`BUGS`). It is 0 if it is not listed."""
 
 
 MUTANTS: Final[dict[str, Mutant]] = {}
@@ -55,7 +56,8 @@ BUGS: Final = {
     17: "membership changed in one step",
     18: "appends during the installation of a snapshot",
 }
-"""The kinds of bugs that the suite must detect. `Mutant.fault` refers to their numbers."""
+"""The classic bugs of replicated logs that the Jepsen tests must be able to detect, by number. Each
+deliberate bug (mutant) of one of these kinds is registered with that number."""
 
 
 def unasserted(bug: Break) -> Break:
@@ -73,7 +75,9 @@ def unasserted(bug: Break) -> Break:
 
 
 def mutant(fault: int = 0) -> Callable[[Break], Break]:
-    """Return a decorator that registers a function as a mutant, under its name with hyphens."""
+    """Return a decorator that registers a function as a mutant (a deliberate bug), under the
+    function's name with hyphens for underscores. `fault` is the number of its kind in the list of
+    bugs that the tests must detect, or 0."""
 
     def enter(patch: Break) -> Break:
         name = patch.__name__.replace("_", "-")

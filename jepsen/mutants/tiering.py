@@ -147,9 +147,9 @@ def know_every_segment_of_a_manifest(patch: Patch) -> None:
 
 @mutant()
 def overlook_added_partitions(patch: Patch) -> None:
-    """Plant a bug: a leader goes on using the object store although the topic's manifest there
-    records more partitions than the leader's cluster knows, which shows that the cluster's metadata
-    is stale."""
+    """Plant a bug: a leader goes on using the object store although the topic's description there
+    lists more partitions than the leader's cluster knows. That difference shows that the cluster's
+    metadata is stale."""
     patch.setattr(Claim, "_lacks_partitions", _answer(False))
 
 

@@ -1,7 +1,9 @@
-"""Faults and workloads that reveal each mutant, and the anomalies that it must cause.
+"""Lists, for each mutant (a deliberate bug), the faults and the workload that reveal it, and the
+anomalies that it must cause.
 
-No trial names a seed, because every change of the brokers shifts them all. A bug that fewer than
-about a third of the seeds reveal gets a scenario of `jepsen.simulated.scripts`.
+No random seeds are listed, because every change of the brokers changes what a seed does. If random
+faults reveal a bug with fewer than about a third of the seeds, it gets a scripted scenario in
+`jepsen.simulated.scripts`.
 """
 
 from __future__ import annotations
@@ -19,7 +21,8 @@ class Trial(NamedTuple):
     mutant: str
     level: Level
     faults: str
-    """For a simulation, the name of a scenario. For a live run, fault names separated by commas."""
+    """The faults that should expose the deliberate bug: the name of a scenario for a simulation, or
+    fault names separated by commas for a test with real processes."""
     anomalies: str
     """The names of the anomalies that the deliberate bug should cause, separated by spaces. Only
     these count as detecting the bug."""
@@ -32,7 +35,8 @@ class Trial(NamedTuple):
 
 
 LOST: Final = "lost-write unseen inconsistent-offsets shrunken-log"
-"""The loss of a committed record shows as one of these anomalies."""
+"""A test that loses a committed record reports at least one of these anomalies, whose names are
+separated by spaces."""
 SIMULATED: Final = (
     Trial("ack-before-sync", "simulated", "power", LOST),
     Trial("count-itself-before-sync", "simulated", "hung-leader", "unreplicated-write"),

@@ -25,7 +25,8 @@ MODULES: Final = (
     *(f"jepsen.hosts.{name}" for name in ("host", "process_reaper", "process_tree")),
     *(f"jepsen.remote.node.{name}" for name in ("agent", "firewall", "probes", "serving")),
 )
-"""The source of these modules is sent to each machine, where it runs as the agent."""
+"""The source of these modules is sent over SSH to each remote machine. There it runs as the agent,
+a helper program that starts the node and injects faults."""
 LOADER: Final = """
 import json, os, pathlib, select, shutil, sys, tempfile
 if sys.version_info < (3, 9):
@@ -53,15 +54,16 @@ finally:
 """
 BEAT_S: Final = 1.0
 CALL_S: Final = 300.0
-"""A call may take this many seconds while the agent answers heartbeats. The agent's own limits are
-shorter."""
+"""A call to the agent (the test's helper program on a remote machine) may take this many seconds,
+as long as it still answers heartbeats. The agent's own time limits are shorter."""
 NOT_FOUND: Final = 127
 SAID_MAX: Final = 1000
 LINE_BYTES_MAX: Final = 16 << 20
 
 
 class RemoteCallFailed(Unsuitable):
-    """The agent received a call, and reported an error. The connection itself still works."""
+    """The test's helper program on a remote machine received a call, and reported an error. The SSH
+    connection itself still works."""
 
     def __init__(self, machine: str, reason: str) -> None:
         super().__init__(f"{machine}: {reason}")
@@ -69,7 +71,8 @@ class RemoteCallFailed(Unsuitable):
 
 
 class MachineConnection:
-    """The SSH connection to the agent on one machine.
+    """The SSH connection to one remote machine, through which a test calls its helper program there
+    to control a node.
 
     The methods are thread-safe, block for a limited time, and raise Unsuitable on failure.
     """
@@ -77,7 +80,8 @@ class MachineConnection:
     def __init__(self, login: SshLogin, ssh: Ssh) -> None:
         self.name = str(login)
         self.facts: dict[str, Any] = {}
-        """What the agent reported at its start: its directory, its address and its SSH port."""
+        """What the test's helper program on the remote machine reported at its start: its
+        directory, the machine's address and its SSH port."""
         self.host = login.host
         """The machine's host name. After the login, it is the name that the SSH configuration
         resolves to."""
@@ -102,7 +106,8 @@ class MachineConnection:
         self._wait(lambda: self._open(settings))
 
     def call(self, name: str, *arguments: Any) -> Any:
-        """Call the method `name` of the remote `Agent`, and return its result."""
+        """Call the method `name` of the test's helper program on the remote machine, and return its
+        result."""
         return self._wait(lambda: self._call(name, arguments, CALL_S))
 
     def check(self) -> None:
@@ -112,7 +117,8 @@ class MachineConnection:
             raise Unsuitable(self.lost)
 
     def close(self) -> None:
-        """Close the connection, after the agent has cleaned up or has stopped responding."""
+        """Close the SSH connection, after the test's helper program on the remote machine has
+        cleaned up or has stopped responding."""
         with self._closing:
             self._is_closed = True
         asyncio.run_coroutine_threadsafe(self._close(), self._loop).result()
@@ -242,17 +248,18 @@ def _source(module: str) -> str:
 
 
 def _command(ssh: Ssh) -> str:
-    """Build the command that starts the agent, the only text that the machine's shell ever gets.
+    """Build the shell command that starts the test's helper program on a remote machine. It is the
+    only text that the remote shell ever gets.
 
-    SSH_CONNECTION is passed as an argument, because sudo clears the environment.
+    The variable SSH_CONNECTION is passed as an argument, because sudo clears the environment.
     """
     words = ["python3", "-ISB", "-c", f"exec({LOADER!r})", str(ssh.timeout_s)]
     return f'{shlex.join(["sudo", "-n", *words] if ssh.sudo else words)} "$SSH_CONNECTION"'
 
 
 def _options(login: SshLogin, ssh: Ssh) -> dict[str, Any]:
-    """Build asyncssh's options; all others come from ~/.ssh/config. Raise ValueError for a bad
-    key."""
+    """Build the arguments of `asyncssh.connect` from the user's SSH options. Settings that the user
+    has not given come from ~/.ssh/config. Raise ValueError for an unusable private key."""
     given = {"username": login.user or ssh.user, "port": login.port or ssh.port}
     options: dict[str, Any] = {name: value for name, value in given.items() if value}
     options |= {"preferred_auth": "publickey", "agent_forwarding": False, "ignore_encrypted": True}

@@ -22,14 +22,16 @@ class Files:
     Unsuitable."""
 
     def __init__(self, call: Callable[..., Any], name: str, here: Path, there: str) -> None:
-        """`here` is the run's local directory, and `there` the agent's directory on the machine
-        `name`."""
+        """Prepare to copy files to the remote machine `name`. `here` is the test's local directory,
+        and `there` its counterpart on that machine. `call` invokes a method of the test's helper
+        program there."""
         self._call, self._name, self._here = call, name, here
         self._paths = {str(here): there}
         self._sent: dict[Path, tuple[int, int]] = {}
 
     def upload(self, path: Path) -> None:
-        """Copy a file or directory, once. Hidden directories and stored runs are left out."""
+        """Copy a file or directory to the remote machine, unless that was done before. Hidden
+        directories, and the directory with the results of earlier tests, are left out."""
         path = path.absolute()
         if self.translate(str(path)) == str(path):
             top, name = self._paths[str(self._here)], Path(os.path.normpath(path)).name
@@ -43,10 +45,11 @@ class Files:
         return path.is_dir() and (path.name.startswith(".") or path.resolve() == store)
 
     def update(self, others: Collection[str]) -> None:
-        """Copy what is new or changed in the run's directory, except for the entries named in
-        `others`.
+        """Copy the new or changed files of the test's local directory to the remote machine, except
+        for the files and folders named in `others`, which belong to other nodes.
 
-        The node's own changes of a file remain until the adapter writes that file again.
+        If the node has changed its copy of a file, that change remains until the local file is
+        written again.
         """
 
         def is_left_out(path: Path) -> bool:

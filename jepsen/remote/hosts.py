@@ -1,4 +1,5 @@
-"""Implements `Host` for a node on another machine, through calls of that machine's agent."""
+"""Starts and controls a node on another machine, by calling the test's helper program there over
+SSH."""
 
 from __future__ import annotations
 
@@ -91,7 +92,8 @@ class RemoteHost:
             self.exit_code = code
 
     def close(self) -> None:
-        """Download the node's log and the collected files, if the machine can still be reached."""
+        """Download the node's log and the files that were registered with `collect`, if the remote
+        machine can still be reached."""
         self._closed.set()
         with suppress(Unsuitable):
             self.look()

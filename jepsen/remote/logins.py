@@ -17,8 +17,8 @@ _LOGIN: Final = re.compile(
 
 
 class SshLogin(NamedTuple):
-    """The address of one machine. A missing user or port comes from `Ssh`, or else from
-    ~/.ssh/config."""
+    """The SSH address of one machine. A missing user or port comes from the test's SSH options for
+    all machines, or else from ~/.ssh/config."""
 
     host: str
     user: str | None = None
@@ -41,10 +41,11 @@ class Ssh(NamedTuple):
     known_hosts: Path | None = None
     checks_host_keys: bool = True
     sudo: bool = False
-    """Whether the agent, and so the nodes, run as root through sudo."""
+    """Whether the test's helper program on each remote machine, and so the node that it starts,
+    runs as root through sudo."""
     timeout_s: float = TIMEOUT_S
-    """After this many seconds of silence, the run and a machine's agent each consider the other
-    lost."""
+    """After this many seconds of silence, the test runner and its helper program on a remote
+    machine each consider the other lost."""
     uploads: Sequence[Path] = ()
     """Files and directories that are copied to each machine."""
     directory: str = DIRECTORY

@@ -31,7 +31,8 @@ NO_CUTS: Final = "so its links cannot be cut. --nemesis kill,pause,restart works
 
 
 class Machines(Links):
-    """The links between remote machines, of which the first runs node 1. See `open_machines`."""
+    """The network between the remote machines of a test, in which their firewalls inject faults.
+    Each machine runs one node, the first one node 1. Create it with `open_machines`."""
 
     kind = "ssh"
     is_local = False
@@ -46,10 +47,12 @@ class Machines(Links):
         self._sources: dict[Link, str] = {}
         """For each link, the sender's IP address as the receiver sees it."""
         self._active: dict[int, list[str]] = {}
-        """The rules that drop packets, on each node that has a firewall."""
+        """For each node whose machine has a firewall for the test, the names of the rules that
+        currently drop packets."""
 
     def open(self, effects: Collection[Effect]) -> None:
-        """Log in to all machines, and prepare for these effects. Raise Unsuitable if that fails."""
+        """Log in to all remote machines, and set up their firewalls if the network faults `effects`
+        need them. Raise Unsuitable if that fails."""
         _for_each(self._connections, self._log_in)
         _for_each(permutations(self._connections, 2), self._introduce)
         if VERDICTS.keys() & effects and len(self._connections) > 1:
@@ -175,8 +178,8 @@ def _for_each(keys: Iterable[K], work: Callable[[K], object]) -> None:
 
 @contextmanager
 def open_machines(ssh: Ssh, effects: Collection[Effect] = ()) -> Iterator[Machines]:
-    """Connect to the machines for a block, and clean them up afterwards. Raise Unsuitable on
-    failure."""
+    """Log in to the remote machines for the duration of a `with` block, ready to inject the network
+    faults `effects`, and clean the machines up afterwards. Raise Unsuitable on failure."""
     connections = {
         node: MachineConnection(login, ssh) for node, login in enumerate(ssh.logins, start=1)
     }

@@ -16,7 +16,8 @@ LINE_MAX: Final = 1000
 LINES_MAX: Final = 60
 """An example of an anomaly is shortened to this many lines, of at most LINE_MAX characters each."""
 OPEN: Final = 3
-"""The number of examples that are visible without a click, or in a terminal."""
+"""A terminal shows this many examples of each anomaly. The HTML report shows as many, and hides
+further ones behind a click."""
 SHOWN: Final = 10
 """The number of examples of each anomaly in a report."""
 
@@ -46,7 +47,8 @@ def told(anomalies: Anomalies, examples_max: int = OPEN) -> Iterator[str]:
 
 
 def mentioned(anomalies: Anomalies) -> list[HistoryMoment]:
-    """List the moments of the history that the report's examples of anomalies refer to."""
+    """List the times and client processes that the examples of `anomalies` mention, so that the
+    report can link them to its timeline of operations."""
     shown = (example for examples in anomalies.values() for example in examples[:SHOWN])
     return [moment for example in shown for moment in moments.of(example)]
 

@@ -48,7 +48,8 @@ def ticks(last: float, count: int) -> Iterator[float]:
 
 
 def dots(points: Iterable[tuple[float, float]], colour: str) -> Element:
-    """Draw all points as a single path, as there may be many."""
+    """Draw a dot at each of the `points`. All dots form a single SVG path, which keeps the report
+    small."""
     positions = dict.fromkeys((round(x / DOT), round(y / DOT)) for x, y in points)
     path = "".join(f"M{x * DOT} {y * DOT}h0" for x, y in positions)
     return element(
@@ -57,7 +58,8 @@ def dots(points: Iterable[tuple[float, float]], colour: str) -> Element:
 
 
 def crosses(points: Iterable[tuple[float, float]], colour: str) -> Element:
-    """Draw marks that stand out from the dots, also without their colour."""
+    """Draw a cross at each of the `points`, so that they stand out from a chart's dots by shape as
+    well as by colour."""
     positions = dict.fromkeys((round(x), round(y)) for x, y in points)
     return outline("".join(f"M{x - 4} {y - 4}l8 8m0 -8l-8 8" for x, y in positions), colour)
 
@@ -73,7 +75,8 @@ def line(x1: float, y1: float, x2: float, y2: float, colour: str = GRID) -> Elem
 
 
 class TimeChart:
-    """A chart over `last` nanoseconds, with a row for each kind of fault at the top."""
+    """An SVG chart whose time axis runs from 0 to `last` nanoseconds. Bars at its top show when
+    each kind of fault was in force."""
 
     def __init__(self, windows: Sequence[FaultWindow], last: int, height: int) -> None:
         self.across = Scale(0, last, LEFT, RIGHT)

@@ -20,11 +20,13 @@ COLOURS: Final = {
 }
 WIDTH: Final = 420
 SIDE: Final = 70
-"""This many pixels left of the boxes stay free for the arrow back to the first transaction."""
+"""In the drawing of a dependency cycle, transactions are boxes below each other. This many pixels
+on their left stay free for the arrow from the last one back to the first."""
 ROW: Final = 15
 GAP: Final = 40
 LETTERS: Final = 48
-"""The maximum number of characters per line."""
+"""In the drawing of a dependency cycle, a line of text in a transaction's box has at most this many
+characters."""
 BOXES_MAX: Final = 30
 
 
@@ -77,7 +79,8 @@ def _fitted(part: TransactionText) -> list[Element | str]:
 def _edge(
     edge: Mapping[str, str], top: int, bottom: int, next_top: int, next_bottom: int
 ) -> Iterator[Element]:
-    """Draw an arrow, labelled with the kind of the edge."""
+    """Draw the arrow for a dependency between two transactions, labelled with its kind, such as
+    `ww`. The other arguments are the y coordinates of the two transactions' boxes."""
     if next_top > top:
         x, y, end = SIDE + 100, bottom + 24, next_top
         path = f"M{x} {bottom}V{end - 6}"

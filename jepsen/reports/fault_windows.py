@@ -13,7 +13,8 @@ class FaultWindow(NamedTuple):
 
     fault: str
     whom: Any
-    """The nodes or links that the fault targeted; None if it never took effect."""
+    """The nodes or links that the fault targeted. It is None if the history ends before the
+    injection was recorded as complete."""
     begun: int
     ended: int
 

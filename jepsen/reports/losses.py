@@ -32,8 +32,9 @@ class LostWrite(NamedTuple):
 
 
 def located(history: Iterable[Op], losses: Sequence[Sequence[Any]]) -> list[LostWrite]:
-    """Find a verdict's `losses` in the history, and return them in the order of their
-    acknowledgements."""
+    """Find the history's operations for the lost writes that a checker has reported. Each of the
+    `losses` identifies an acknowledged write, and possibly a read that lacks it. Return them in the
+    order of their acknowledgements."""
     pairs = [(tuple(write), read and tuple(read)) for write, read in losses]
     wanted = {mention for pair in pairs for mention in pair}
     found: dict[Any, tuple[HistoryLine, HistoryLine]] = {}
@@ -52,7 +53,8 @@ def located(history: Iterable[Op], losses: Sequence[Sequence[Any]]) -> list[Lost
 
 
 def positions(lost: Sequence[LostWrite]) -> set[int]:
-    """Return the positions of the history's lines that the table of lost writes links to."""
+    """Return the line numbers, counted from 0, of the history's operations that the report's table
+    of lost writes links to: each acknowledgement, and a read that lacks the write."""
     return {line.position for each in lost[:SHOWN] for line in (each.end, each.read) if line}
 
 

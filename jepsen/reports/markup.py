@@ -8,8 +8,8 @@ from typing import Any, Final
 from xml.etree.ElementTree import Element, tostring
 
 POLICY: Final = "default-src 'none'; style-src 'unsafe-inline'"
-"""This Content-Security-Policy backs up the escaping: browsers run and load nothing, whatever the
-page contains."""
+"""Reports have this Content-Security-Policy in case their HTML escaping misses something: browsers
+then run no script and load nothing, whatever the page contains."""
 STYLE: Final = """
 body { font: 14px/1.5 system-ui, sans-serif; color: #24292f; max-width: 1100px; margin: 24px auto;
   padding: 0 16px }

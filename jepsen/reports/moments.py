@@ -1,7 +1,8 @@
-"""Finds the lines of a history that the examples of anomalies speak of.
+"""Finds the operations of a history that the description of an anomaly mentions, so that a report
+can link to them.
 
-An example of transactions has their times and processes as data. A sentence has them as text:
-`process 3's send at 0.921302 s`.
+A description of transactions has their times and processes as fields. Other descriptions are
+sentences, which have them as text: `process 3's send at 0.921302 s`.
 """
 
 from __future__ import annotations
@@ -13,7 +14,8 @@ from typing import Any, Final, NamedTuple
 from jepsen.histories.operation import INVOKE, NEMESIS, RUN, Op
 
 MOMENTS_MAX: Final = 6
-"""The report links at most this many moments of one example to the timeline."""
+"""The report turns at most this many of the times in one anomaly's description into links to its
+timeline of operations."""
 _MENTION: Final = re.compile(r"\bprocess ([^\s,')]+)| at (-?\d+\.\d{6}) s\b")
 
 
@@ -55,9 +57,10 @@ def of(example: Any) -> list[HistoryMoment]:
 def located(
     history: Iterable[Op], moments: Iterable[HistoryMoment]
 ) -> dict[HistoryMoment, HistoryLine]:
-    """Find the history's line for each moment.
+    """Find the operation of the history for each of the `moments`, which are times (and perhaps
+    processes) that descriptions of anomalies mention.
 
-    Among several lines of the same time, the invocation by the named process is preferred.
+    Among several operations with the same time, the invocation by the named process is preferred.
     """
     wanted: dict[str, list[HistoryMoment]] = {}
     for moment in moments:

@@ -22,10 +22,12 @@ WIDTH: Final = 350
 HEIGHT: Final = 200
 LEFT: Final = 44
 LOGS_MAX: Final = 30
-"""The report plots at most this many logs. Those with conflicts come first."""
+"""The report plots the offsets of at most this many partitions. Those come first in which a value
+was seen at several offsets, or an offset with several values."""
 
 Points = dict[str, list[tuple[int, int]]]
-"""Maps each category to its points: a value's position in the order of sending, and its offset."""
+"""The points of one partition's plot, grouped by how they are coloured: normal, never polled, or
+conflicting. A point is a record's position in the order of sending, and its offset."""
 
 
 def draw(history: Iterable[Op]) -> list[Element]:
@@ -38,8 +40,8 @@ def draw(history: Iterable[Op]) -> list[Element]:
 
 
 def points(log: ObservedLog, acknowledged: set[int]) -> Points:
-    """Compute the points to plot for a log. Values that were never sent have no position, and are
-    omitted."""
+    """Return the points to plot for one partition: each record's position in the order of sending,
+    and its offset. Values that clients read but nobody sent have no position, and are omitted."""
     sent = {
         value: position
         for position, value in enumerate(sorted(log.writer, key=log.writer.__getitem__))

@@ -16,7 +16,8 @@ from jepsen.reports.markup import brief, table
 from jepsen.reports.outcomes import COLOURS
 
 OUTCOMES: Final = (OK, FAIL, INFO)
-"""Outcomes are drawn in this order, so that the rarest ones are on top."""
+"""The latency chart draws the operations in this order of their outcomes, so that the rarest ones
+are on top."""
 QUANTILES: Final = (0.5, 0.95, 0.99, 1.0)
 HEIGHT: Final = 220
 BINS: Final = 60
@@ -45,7 +46,9 @@ class Performance:
         windows: Sequence[FaultWindow],
         lost: Sequence[tuple[int, int]] = (),
     ) -> None:
-        """`lost` has the times of the invocation and the acknowledgement of lost writes."""
+        """Collect the latencies of the operations in `history`. `windows` are the periods in which
+        faults were in force. `lost` has the times of the invocation and the acknowledgement of each
+        lost write."""
         self._windows, self._lost = windows, lost
         self._times: defaultdict[tuple[str, str], OperationTimes] = defaultdict(
             lambda: OperationTimes(array("q"), array("q"))

@@ -120,8 +120,8 @@ def _availability(results: Mapping[str, Any]) -> Iterator[Element]:
 
 
 def _effects(rows: Sequence[Mapping[str, Any]]) -> Iterator[Element]:
-    """Render the table of the faults' effects, from the rows that `jepsen.faults.evidence`
-    builds."""
+    """Render the report's table that says whether each injected fault had an effect. Each of the
+    `rows` has a fault's time, name and targets, and what was observed."""
     if rows:
         yield element("h2", "Effects of the faults")
         yield table(("time (s)", "fault", "targets", "effect", "seen"), map(_effect_cells, rows))

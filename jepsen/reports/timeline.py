@@ -15,9 +15,11 @@ from jepsen.reports.moments import HistoryLine, seconds
 from jepsen.reports.outcomes import COLOURS
 
 FIRST: Final = 400
-"""The number of lines shown from the beginning of a history."""
+"""A report's timeline of operations always shows this many lines from the beginning of the
+history."""
 AROUND: Final = 20
-"""The number of lines shown before and after the time of an anomaly."""
+"""A report's timeline of operations shows this many lines of the history before and after each
+operation that an anomaly mentions."""
 ROW: Final = 15
 COLUMN: Final = 200
 TIMES: Final = 76
@@ -26,7 +28,8 @@ WHOLE: Final = 600
 """The maximum length of a value in a tooltip."""
 RED: Final = "#cf222e"
 UNSEEN: Final = "#8c959f"
-"""An operation that completes after the end of the excerpt has this colour."""
+"""The timeline shows only parts of a history. An operation that does not complete within the part
+shown is drawn in this colour."""
 
 
 def excerpts(
@@ -54,10 +57,12 @@ def _joined(spans: Iterable[tuple[int, int]]) -> list[tuple[int, int]]:
 def draw(
     excerpt: Sequence[HistoryLine], at_fault: Collection[int], *, targets: bool = True
 ) -> Element:
-    """Draw an excerpt of a history. Operations that began earlier or complete later reach its edge.
+    """Draw consecutive lines of a history as an SVG timeline, with a box for each operation. The
+    box of one that began before these lines, or completes after them, extends to the drawing's
+    edge.
 
-    Operations with a line at one of the positions `at_fault` have a red frame. With `targets`,
-    these lines get anchors that links can lead to.
+    Operations at the line numbers `at_fault`, which take part in an anomaly, have a red frame. With
+    `targets`, these lines get anchors that links can lead to.
     """
     lines = [op for _, op in excerpt]
     wrong = {row: position for row, (position, _) in enumerate(excerpt) if position in at_fault}

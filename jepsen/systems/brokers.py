@@ -114,7 +114,8 @@ class BrokerSystem(Processes):
         self._scattered = False
 
     def kafka_clients(self) -> KafkaClients:
-        """Return the factory for this cluster's clients."""
+        """Return an object that creates the workloads' Kafka clients and topics, with this
+        cluster's replication factor and security settings."""
         return KafkaClients(
             replicas=len(self.nodes),
             topic_settings=self.topic_configs(),

@@ -13,8 +13,8 @@ from raftlog import system
 
 SOURCE: Final = Path(__file__).with_name("clock.c")
 _WRONG_NS: Final = struct.Struct("=q")
-"""A node's clock file holds two such numbers, in nanoseconds: the error to add to its clock, and
-the last error that the node has read."""
+"""This is the binary format of a number of nanoseconds. A test shifts a node's clock through a file
+with two of them: the offset to add to the real time, and the last offset that the node has read."""
 
 
 class Clocks:
@@ -28,8 +28,8 @@ class Clocks:
         self._ready = False
 
     def prepare(self) -> str:
-        """Compile the preloaded library before the nodes start. Return why clock faults are
-        impossible, or ""."""
+        """Compile the C library that nodes load through LD_PRELOAD to get a wrong time. Call this
+        before they start. Return why clock faults are impossible, or "" if they are possible."""
         compiler = shutil.which("cc")
         if self._reason:
             return self._reason
@@ -60,8 +60,9 @@ class Clocks:
         return {"LD_PRELOAD": str(self._library), "WRONG_CLOCK_FILE": str(self._file(node))}
 
     def set(self, node: int, wrong_s: float) -> None:
-        """Set a node's clock ahead by `wrong_s`, or back if that is negative. 0 also resets
-        `was_wrong`."""
+        """Set a node's wall clock `wrong_s` seconds ahead of the real time, or behind it if
+        negative. 0 corrects the clock, and also clears the record that the node has read a wrong
+        time."""
         self._write(node, *([int(wrong_s * 1e9)] if wrong_s else [0, 0]))
 
     def was_wrong(self, node: int) -> bool:

@@ -51,7 +51,8 @@ class Etcd(Processes):
         return [self._program(node), *(f"--{name}={value}" for name, value in settings.items())]
 
     def _program(self, node: int) -> str:
-        """Return the etcd binary for a node. Ours is uploaded to a remote machine that has none."""
+        """Return the etcd program to run on a node. A remote machine uses its own if it has one;
+        otherwise the local binary is uploaded to it."""
         host = self.host_of(node)
         if not host.is_local and host.has("etcd"):
             return "etcd"

@@ -142,7 +142,8 @@ class KafkaSystem(BrokerSystem):
 
 
 class KafkaAcksOne(KafkaSystem):
-    """Clients use acks=1, so leaders acknowledge records before any follower has them."""
+    """Apache Kafka, tested with producers that use acks=1. Leaders then acknowledge records before
+    any follower has them."""
 
     def client(self, kind: str, node: int) -> Client:
         if kind != "queue":

@@ -46,7 +46,8 @@ class KafkaClients:
     table_settings: Mapping[str, str] = field(default_factory=lambda: tables.BY_TIME)
     """The compacted topic of the workload `table` gets these settings."""
     producer_settings: Mapping[str, Any] = field(default_factory=dict)
-    """Additional librdkafka settings for the producers of the client kinds `queue` and `group`."""
+    """Additional librdkafka settings, such as `acks`, for the workloads' producers that use no
+    transactions."""
     client_settings: Mapping[str, str] = field(default_factory=dict)
     """The TLS and SASL settings for the clients that use librdkafka."""
     security: Security = field(default_factory=Security)
@@ -67,8 +68,9 @@ class KafkaClients:
     def client(
         self, kind: str, brokers: Sequence[tuple[str, int]], instance: str | None = None
     ) -> Client:
-        """Create a client of one of the `kinds`. `instance` makes an `offsets` client a static
-        member."""
+        """Create a test client. `kind` says which workload's operations it executes, such as
+        `queue`, `txn` or `share`. For the kind `offsets`, which commits offsets in a consumer
+        group, `instance` is the `group.instance.id` of a static member."""
         addresses, network = [Address(*each) for each in brokers], sockets(self.security)
         if kind in ("offsets", "share"):
             partitions = {key: kafka.place(key, self.name) for key in KEYS}

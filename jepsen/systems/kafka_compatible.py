@@ -39,11 +39,12 @@ NEEDS: Final = {
     "freeze": ("pause",),
     "command": ("fault",),
 }
-"""If the nodes are not child processes, each of these faults needs the user to give these
-commands."""
+"""Maps each fault to the options in which the user must supply shell commands for it. This applies
+if the brokers are not child processes of the test, which could simply send them signals."""
 PAIRS: Final = (("pause", "resume"), ("fault", "heal"))
 OF_CLIENTS: Final = ("kill-clients", "pause-clients")
-"""These faults touch only the suite's own processes."""
+"""These faults kill or pause only the test's own client processes, so they are possible even on a
+cluster that the test does not control."""
 
 
 class KafkaCompatible(BrokerSystem):
@@ -154,8 +155,9 @@ class KafkaCompatible(BrokerSystem):
         it."""
         self._starters: list[subprocess.Popen[bytes]] = []
         self._starting: dict[int, subprocess.Popen[bytes]] = {}
-        """Each node's latest `start` command, until the node is stopped. The command may be the
-        node itself."""
+        """For each node, the process of the latest shell command that the user supplied to start
+        it, until the node is stopped. If that command stays in the foreground, its process is the
+        broker itself."""
         self._has_topics = False
         self._brokers = len(nodes)
 
@@ -254,9 +256,10 @@ class KafkaCompatible(BrokerSystem):
             self.left_behind = self.kafka_clients().remove(self.addresses(1))
 
     def _await_starts(self) -> None:
-        """Wait briefly for the latest `start` commands, which may still fail.
+        """Wait briefly for the user's shell commands that most recently started nodes, and raise
+        Unsuitable if one fails.
 
-        A command that keeps running is taken to be the node itself.
+        A command that keeps running is taken to be the broker itself.
         """
         deadline = time.monotonic() + ASK_S
         for process in list(self._starting.values()):
@@ -312,7 +315,9 @@ class KafkaCompatible(BrokerSystem):
             raise Unsuitable(f"the command {name} of node {node} {said}")
 
     def _detached(self, name: str, node: int) -> subprocess.Popen[bytes]:
-        """Start one of the user's commands so that whatever it leaves running outlives the run."""
+        """Start the user's shell command `name` (such as `start` or `stop`) for a node, without
+        waiting for it. It gets its own session, so that a broker that it starts can outlive the
+        test."""
         with (self.directory / f"{node}.log").open("ab") as log:
             return subprocess.Popen(
                 [*self.links.enter(node), *self._words(name, node)],
@@ -334,8 +339,9 @@ class KafkaCompatible(BrokerSystem):
         self.check_commands()
 
     def check_commands(self) -> None:
-        """Raise Unsuitable, once, for each `start` command that has failed, since nobody waits for
-        these."""
+        """Raise Unsuitable if one of the user's shell commands that start nodes has failed. They
+        run in the background, so a failure would otherwise go unnoticed. Each failure is raised
+        only once."""
         for node, process in list(self._starting.items()):
             if (code := process.poll()) and self._starting.pop(node, None) is process:
                 said = f"ended with exit code {code}: {self._last_words(node)}"
@@ -354,8 +360,8 @@ class KafkaCompatible(BrokerSystem):
         return node in self._up and not (node in self._running and self._running[node].poll())
 
     def ended(self) -> list[tuple[int, str]]:
-        """List the nodes that stopped by themselves, ignoring a daemonizing `start` that exited
-        with 0."""
+        """List the nodes that stopped by themselves, with the reasons. A node does not count if the
+        user's start command has merely put the broker in the background and exited with 0."""
         found = super().ended()
         if self._are_children():
             return found
@@ -398,4 +404,5 @@ class KafkaCompatible(BrokerSystem):
                 steps.callback(self._do, "fault" if begins else "heal", node)
 
     def dump(self) -> None:
-        """Do nothing: the usual SIGQUIT would kill a broker that does not expect it."""
+        """Do nothing. Other adapters send SIGQUIT here to get stack traces from a stuck system, but
+        that would kill a broker that does not handle the signal."""

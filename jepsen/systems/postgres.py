@@ -19,14 +19,15 @@ MODELS: Final = {
     "repeatable-read": "strong-snapshot-isolation",
     "serializable": "strict-serializable",
 }
-"""The consistency model that chapter 13.2 of PostgreSQL's manual promises for each isolation level.
+"""Maps each isolation level to the consistency model that chapter 13.2 of PostgreSQL's manual
+promises for it.
 
-Read uncommitted behaves as read committed there. All are `strong`, because a snapshot has all that
-was committed before it.
+Read uncommitted behaves as read committed there. All models include real-time order (Elle's
+`strong` variants), because a snapshot has all that was committed before it.
 """
 SEVERAL_STATEMENTS: Final = frozenset(["append", "rw-register", "bank"])
-"""The guarantees of these kinds of clients depend on the isolation level. The others use single
-statements, which are atomic at every level."""
+"""The test clients with these names run transactions of several SQL statements, so their guarantees
+depend on the isolation level. The others use single statements, which are atomic at every level."""
 SETTINGS: Final = {
     "unix_socket_directories": "",
     "max_connections": "300",

@@ -76,7 +76,8 @@ class Processes:
         self._running: dict[int, NodeProcess] = {}
         self._stopped: set[int] = set()
         self._lost: set[int] = set()
-        """Nodes whose replacement is not complete."""
+        """The nodes that a fault has killed in order to replace them by empty ones, and whose
+        replacement has not finished. They must not be restarted with their old files."""
         self.client_processes: list[SubprocessClient] = []
         elsewhere = "" if self.links.is_local else "only on this machine"
         self.clocks = Clocks(self.directory, self.no_clock_faults or elsewhere)
@@ -99,7 +100,8 @@ class Processes:
 
     @cached_property
     def peers(self) -> dict[int, int]:
-        """The port of each node for its peers, if it is a separate one."""
+        """The port on which each node listens for the other nodes, for systems that do not use the
+        client port for that."""
         return self._ports()
 
     def prepare_frames(self) -> str:
@@ -119,7 +121,8 @@ class Processes:
         return free_ports.pick(1)[0]
 
     def for_clients(self, node: int) -> str:
-        """Return the `host:port` at which clients reach the node through the links."""
+        """Return the `host:port` that clients must use to reach this node, so that network faults
+        apply to their traffic."""
         return f"{self.links.address(node)}:{self.clients[node]}"
 
     def for_peers(self, node: int) -> str:
@@ -287,9 +290,10 @@ class Processes:
             self.repeat(partial(self.replace, node))
 
     def repeat(self, change: Callable[[], None], limit_s: float | None = None) -> None:
-        """Retry a change until it succeeds, since nodes may still be starting.
+        """Call `change`, an administrative request, until it raises neither Failed nor Unknown.
+        Retries are needed because nodes may still be starting.
 
-        After `limit_s`, by default `start_timeout_s`, raise its last Failed or Unknown.
+        After `limit_s` seconds, by default the time that nodes get to start, raise its last error.
         """
         deadline = time.monotonic() + (limit_s or self.start_timeout_s)
         while True:
@@ -325,8 +329,8 @@ class Processes:
 
 
 def _words(command: object) -> list[str]:
-    """Convert what an adapter's `command` returned to words. Raise Unsuitable if it is not a
-    list."""
+    """Convert the command line that an adapter returned for starting a node to a list of strings.
+    Raise Unsuitable if it is a single string, or not iterable."""
     if isinstance(command, str) or not isinstance(command, Iterable):
         what = "None" if command is None else f"a {type(command).__name__}"
         raise Unsuitable(f"the adapter's command() returned {what}, not a list of strings")

@@ -102,7 +102,8 @@ class Quorate(QuorateNodes, BrokerSystem):
         self.heal()
 
     def _format(self, nodes: Collection[int], voters: Sequence[str] = ()) -> None:
-        """Format new directories. Raises Unsuitable."""
+        """Run `quorate storage format` to initialize the data directories of these nodes. `voters`
+        are its arguments for the initial metadata quorum. Raise Unsuitable if it fails."""
         formatting = []
         for node in nodes:
             self._configure(node)

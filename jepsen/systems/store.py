@@ -17,7 +17,7 @@ from metadata.store.values import MemberStatus
 
 LOOK_S: Final = 2.0
 CHANGE_S: Final = 5.0
-"""Time limit for a change of the members."""
+"""A request to replace a member of quorate's key-value store times out after this many seconds."""
 
 
 class StoreSystem(QuorateNodes):

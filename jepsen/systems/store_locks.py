@@ -18,8 +18,8 @@ TIMEOUT_S: Final = 15.0
 
 
 class StoreLocks(StoreSystem):
-    """The key-value store with lock holders that are its remote clients, or are embedded in its
-    members."""
+    """The adapter that tests the locks of quorate's key-value store. The programs that take the
+    locks either connect to the store as clients, or run inside the processes of its members."""
 
     kinds: ClassVar[frozenset[str]] = frozenset(["lock"])
     no_disk_faults = "use --system store to test disk faults"
@@ -28,7 +28,8 @@ class StoreLocks(StoreSystem):
 
     @cached_property
     def holders(self) -> dict[int, int]:
-        """The port on which each node accepts operations for its embedded lock holders."""
+        """The port on which each node receives the test's requests to acquire, use and release a
+        lock inside the node's own process."""
         return self._ports()
 
     def start(self) -> None:

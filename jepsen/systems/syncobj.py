@@ -1,5 +1,5 @@
-"""The adapters for a program written for PySyncObj, on PySyncObj itself or on
-`metadata.syncobj`."""
+"""The adapters that test a small program written for the Raft library PySyncObj. It runs either on
+PySyncObj itself, or on quorate's compatible replacement, `metadata.syncobj`."""
 
 from __future__ import annotations
 
@@ -15,7 +15,8 @@ TIMEOUT_S: Final = 5.0
 
 
 class SyncObjSystem(Processes):
-    """Runs the replicated registers of `syncobj_node` on quorate's `metadata.syncobj`."""
+    """The adapter that tests `metadata.syncobj`, quorate's replacement for the Raft library
+    PySyncObj. Each node runs a small program with replicated registers."""
 
     kinds: ClassVar[frozenset[str]] = frozenset(["register"])
     engine = "metadata.syncobj"
@@ -44,7 +45,8 @@ class SyncObjSystem(Processes):
 
 
 class PySyncObj(SyncObjSystem):
-    """Runs the replicated registers of `syncobj_node` on the original PySyncObj."""
+    """The adapter that tests the Raft library PySyncObj itself. Each node runs a small program with
+    replicated registers."""
 
     engine = "pysyncobj"
 

@@ -35,11 +35,12 @@ class System(Protocol):
     """
 
     kinds: ClassVar[frozenset[str]]
-    """The kinds of clients that `client` can create. Each workload needs one kind."""
+    """The names of the kinds of test clients that this adapter can create, such as `queue` or
+    `register`. A workload can only run on the system if the kind that it needs is listed."""
     nodes: Sequence[int]
     separate_clients: ClassVar[frozenset[str]]
-    """Clients of these kinds run in processes of their own, so that faults can kill or pause
-    them."""
+    """The names of the kinds of test clients, such as `txn`, that run in processes of their own, so
+    that faults can kill or pause them."""
     client_processes: list[SubprocessClient]
     """The clients that were started in processes of their own. Some may have exited."""
     links: Links
@@ -62,8 +63,9 @@ class System(Protocol):
 
     @classmethod
     def promised_model(cls, kind: str) -> str | None:
-        """Return the default of `--consistency-model` for a kind of client, or None for the
-        workload's own."""
+        """Return the consistency model that the system promises to test clients of this `kind`,
+        such as `append`. It is the default of `--consistency-model`. With None, the workload checks
+        its own default model."""
 
     def prepare_frames(self) -> str:
         """Prepare for the fault that reorders requests: make the proxies between clients and nodes
@@ -79,7 +81,9 @@ class System(Protocol):
         """Stop all processes, even after a failed `start`."""
 
     def client(self, kind: str, node: int) -> Client:
-        """Create a client of one of the `kinds`, which prefers this node."""
+        """Create a test client that connects to `node` first. `kind` says which workload's
+        operations it executes, such as `queue` or `register`, and is one of those that the adapter
+        lists in `kinds`."""
 
     def leader(self) -> int | None:
         """Return the node that currently leads, or None if that is unknown."""

@@ -14,7 +14,7 @@ KEYS: Final = 4
 """Transactions choose among this many keys at any time."""
 PARTS_MAX: Final = 4
 READ: Final = 50
-"""Each transaction of the final reads covers this many keys."""
+"""At the end of a test, each process reads all keys back, this many in each transaction."""
 
 
 class OneLastRead:
@@ -25,7 +25,8 @@ class OneLastRead:
 
     def __init__(self) -> None:
         self._read: set[int | str] = set()
-        """Processes that have completed a read."""
+        """The processes that have completed a successful `read`, and so need no further final
+        read."""
 
     def last(self, process: int) -> Invocation | None:
         return None if process in self._read else ("read", None)
@@ -36,13 +37,14 @@ class OneLastRead:
 
 
 class KeyTransactions:
-    """The base of workloads whose transactions read and write a few keys. The final ones read all
-    keys."""
+    """The base class of workloads whose transactions each read and write a few keys. After all
+    faults have ended, each process reads every key that was written."""
 
     write: ClassVar[str]
     """The name of a write within a transaction, such as `append` or `w`."""
     writes: ClassVar[int]
-    """After this many writes, a key is replaced by a new one."""
+    """After this many writes to a key, the workload stops using that key and moves on to a new
+    one."""
     consistency_model = STRICT
 
     def __init__(self) -> None:

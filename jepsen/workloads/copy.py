@@ -41,11 +41,15 @@ class CopyWorkload(QueueWorkload):
         super().__init__()
         self._members: set[int] = set()
         self._copied: defaultdict[int, int] = defaultdict(int)
-        """The next offset to copy, by key."""
+        """For each partition of the source topic, the offset of the next record that has to be
+        copied to the target topic."""
         self._expected: set[tuple[int, int]] = set()
-        """The key and value of each copy that must appear in the target topic."""
+        """The records that must appear in the target topic, because their originals were
+        acknowledged in the source topic. Each is a pair of the target partition's number and the
+        value."""
         self._copies: set[tuple[int, int]] = set()
-        """The key and value of each copy whose send was acknowledged, or that was polled."""
+        """The records that are known to be in the target topic, because their send was acknowledged
+        or they were polled. Each is a pair of the partition's number and the value."""
 
     def next(self, process: int, random: Random) -> Invocation:
         if process not in self._members:

@@ -13,7 +13,8 @@ from jepsen.histories.operation import OK, Op
 from jepsen.workloads.workload import Invocation
 
 KEPT: Final = 0.85
-"""The probability that a holder uses the lock again."""
+"""The probability that the process that holds the lock keeps it for one more operation, instead of
+releasing it."""
 LEASE_S_MIN: Final = 0.5
 """The checker assumes that a lease lasts at least this many seconds on every system."""
 

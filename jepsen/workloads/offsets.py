@@ -34,8 +34,8 @@ class OffsetsWorkload:
     def __init__(self) -> None:
         self._committed = Counter[int]()
         self._held: dict[int | str, list[int]] = {}
-        """The keys that the group has assigned to each process. After a failed commit, it has to
-        join again."""
+        """The partitions that the consumer group has assigned to each process. A process whose
+        commit has failed is removed, so that it joins the group again."""
         self._read: set[int | str] = set()
         """The processes that have completed their final reads, which follow the last heal."""
 

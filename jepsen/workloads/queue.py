@@ -22,14 +22,16 @@ from jepsen.workloads.workload import Invocation
 
 KEYS: Final = tuple(range(6))
 ASSIGNED_ANEW: Final = 0.03
-"""The probability that a process changes its assignment."""
+"""The probability that a process's next operation changes which partitions it reads, in workloads
+without a consumer group."""
 MOVED: Final = 0.004
 """The probability that a process's next operation changes which partitions it reads, in workloads
 with a consumer group. It is lower than `ASSIGNED_ANEW`, because rebalances take time."""
 BURST_MAX: Final = 4
-"""A send has at most this many records, for one or two keys."""
+"""One `send` operation produces at most this many records, to one or two partitions."""
 PARTS_MAX: Final = 4
-"""A transaction gets fewer than this many sends and polls in addition to its first operation."""
+"""A random transaction begins with one poll or one group of sends. Fewer than this many single
+sends and polls are added to that."""
 IDLE_POLLS_MAX: Final = queue.IDLE_POLLS_MAX
 """The final reads give up after this many empty polls in a row. Records that have not arrived by
 then are lost."""
@@ -55,11 +57,13 @@ class QueueWorkload:
     def __init__(self) -> None:
         self._sent = Counter[int]()
         self._ends: defaultdict[int, int] = defaultdict(int)
-        """The highest known end offset of each key."""
+        """The highest end offset of each partition that any send or poll has shown."""
         self._starts = dict.fromkeys(self.keys, 0)
-        """The log start offset of each key, which a `trim` advances."""
+        """The log start offset of each partition. It advances when the operation `trim` deletes the
+        partition's oldest records."""
         self._assigned: set[int] = set()
-        """The processes that have been given an `assign` or a `subscribe`."""
+        """The processes that have already been told which partitions to read, by an `assign` or a
+        `subscribe` operation."""
         self._read: dict[int, dict[int, int]] = {}
         """For each process, the offset that it has reached in each partition during the final
         reads, which follow the last heal."""
@@ -173,9 +177,10 @@ class TransactionsWorkload(QueueWorkload):
     def __init__(self) -> None:
         super().__init__()
         self._polled: set[tuple[int, int]] = set()
-        """The key and value of every record that has been polled."""
+        """The partition's number and the value of every record that has been polled."""
         self._doubtful: list[set[tuple[int, int]]] = []
-        """For each transaction with an unknown outcome, the keys and values that it sent."""
+        """For each transaction with an unknown outcome, the records that it sent, as pairs of a
+        partition's number and a value."""
 
     def ended(self, op: Op) -> None:
         super().ended(op)

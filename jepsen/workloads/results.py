@@ -39,7 +39,8 @@ class ResultShape(NamedTuple):
     example: Any
     has_shape: Shape = anything
     answers: Answers | None = None
-    """Tests whether a result answers its request. It is None if the workload's own checker compares
+    """This function takes an operation's request and its result, and returns whether they belong
+    together, for example by naming the same key. It is None if the workload's own checker compares
     them, or if any result will do."""
     remark: str = ""
 
@@ -59,8 +60,8 @@ def _same_key(request: Any, result: Any) -> bool:
 
 
 def _same_parts(request: Any, result: Any) -> bool:
-    """Return whether a transaction's result repeats its parts in order, with keys and written
-    values."""
+    """Return whether a transaction's `result` has the same micro-operations as its `request`, in
+    the same order, with the same keys and written values."""
     if len(request) != len(result):
         return False
     for (f, key, value), done in zip(request, result, strict=True):
@@ -324,7 +325,8 @@ RESULTS: Final[Mapping[str, Mapping[str, ResultShape]]] = {
         ),
     },
 }
-"""The valid results, by the kind of client and then by the name of the operation."""
+"""Describes what a test client must return for each operation, by the kind of client (such as
+`queue` or `register`) and then by the operation's name."""
 
 
 def results_of(workload: object) -> Mapping[str, ResultShape]:

@@ -71,20 +71,21 @@ class ShareWorkload:
         self._held: dict[int | str, _Held] = {}
         """The records that each process has acquired, and is about to acknowledge."""
         self._kept: dict[int | str, _Held] = {}
-        """The records that each process has set aside. It may acknowledge them after their locks
-        expire."""
+        """The records that each process has acquired and then deliberately left unacknowledged. It
+        may acknowledge them later, after their acquisition locks have expired."""
         self._open: set[_RecordId] = set()
-        """The records whose send was acknowledged, and that are neither accepted nor dead letters
-        yet."""
+        """The records whose send was acknowledged, and that have been neither accepted by a
+        consumer nor seen in the dead-letter topic yet."""
         self._closed: set[_RecordId] = set()
-        """The records that have been accepted, or whose dead letter has been read."""
+        """The records that a consumer has accepted, or that have been seen in the dead-letter
+        topic."""
         self._last: set[_RecordId] = set()
         """The records that have reached the delivery count limit."""
         self._failed: set[_RecordId] = set()
         """The records that were rejected, or released after their last delivery, and so need a dead
         letter."""
         self._idle_polls = Counter[tuple[int | str, int]]()
-        """The number of consecutive empty polls, by process and key."""
+        """The number of consecutive polls that returned no record, by process and partition."""
         self._idle_reads = Counter[int | str]()
         """The number of consecutive reads that found no dead letter, by process."""
         self._due = defaultdict[int | str, set[int]](set)

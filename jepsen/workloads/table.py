@@ -14,8 +14,8 @@ from jepsen.workloads.bases import OneLastRead
 from jepsen.workloads.workload import Invocation
 
 KEYS: Final = 200
-"""The number of keys. A few are written all the time and most seldom, so compaction meets both old
-and new values."""
+"""The workload writes this many different record keys to its compacted topic. A few are written all
+the time and most seldom, so compaction meets both old and new values."""
 READ: Final = 0.05
 DELETED: Final = 0.2
 """An operation is a read with the probability READ, and writes a tombstone with the probability

@@ -39,7 +39,7 @@ class WatchWorkload:
     def __init__(self) -> None:
         self._changes = 0
         self._newest = 0
-        """The highest known revision."""
+        """The highest revision of the key-value store that any write or watch has returned."""
         self._places = deque([0], PLACES)
         """Revisions that watches have reached recently."""
         self._reached: dict[int | str, int] = {}

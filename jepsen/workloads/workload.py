@@ -26,7 +26,8 @@ class Workload(Protocol):
     """
 
     client: ClassVar[str]
-    """The kind of client that the system must have."""
+    """The name of the kind of test client that executes this workload's operations, such as `queue`
+    or `register`. The adapter of the system under test must be able to create it."""
 
     def next(self, process: int, random: Random) -> Invocation:
         """Return the next operation for a process, before the final reads begin."""
@@ -41,4 +42,6 @@ class Workload(Protocol):
         """Take note of a completed operation, whether its outcome is `ok`, `fail` or `info`."""
 
     def judge(self, history: Iterable[Op]) -> Verdict:
-        """Check the history of a run, possibly a stored one, without the state of this object."""
+        """Check a history for anomalies, and return the verdict. The history may come from an
+        earlier test, so this must not use any state that the workload has gathered while
+        running."""

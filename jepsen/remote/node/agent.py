@@ -38,7 +38,9 @@ class Agent:
     thread."""
 
     def __init__(self, directory: str, ssh: str, probe_port: int, timeout_s: float) -> None:
-        """`ssh` is the value of the environment variable SSH_CONNECTION."""
+        """Set up the helper program that controls a node on this machine, with its files in
+        `directory`. `ssh` is the value of the environment variable SSH_CONNECTION. Other machines
+        test their connectivity on `probe_port`."""
         self._directory, self._ssh, self._timeout_s = Path(directory), ssh.split(), timeout_s
         self._log = self._directory / ".output"
         self._log.touch()
@@ -65,7 +67,8 @@ class Agent:
                 self._firewall.renew()
 
     def close(self) -> None:
-        """Heal the links, and kill all processes."""
+        """End all network faults by deleting the test's firewall rules, and kill all processes that
+        the test has started on this machine."""
         self._changing.acquire(timeout=self._timeout_s)
         with ExitStack() as stack:
             stack.callback(self._reaper.close)
@@ -126,8 +129,8 @@ class Agent:
             return packed(file.read(PART_BYTES))
 
     def sizes(self, patterns: Sequence[str]) -> dict[str, int]:
-        """Return the size of each file that matches a pattern. Paths in the run's directory are
-        relative."""
+        """Return the size of each file that matches one of the glob `patterns`, by path. For files
+        in the test's directory, the path is relative to that directory."""
         top = f"{self._directory}/"
         found = {
             path for each in patterns for path in glob.glob(os.path.join(glob.escape(top), each))
@@ -156,8 +159,8 @@ class Agent:
         return getattr(self._process, method)(*arguments)
 
     def look(self, position: int) -> tuple[int | None, str]:
-        """Return the node's exit code (None while it runs), and a packed chunk of output from
-        `position`."""
+        """Return the node's exit code (None while it runs), and the next part of its output from
+        the byte offset `position`, compressed and encoded as base64."""
         code = None if self._process is None else self._process.poll()
         return code, self.read(self._log.name, position)
 

@@ -44,8 +44,9 @@ class Firewall:
     def __init__(
         self, table: str, links: Mapping[str, Sequence[str]], ssh: Iterable[int], timeout_s: float
     ) -> None:
-        """`links` maps each link's name to the addresses at its other end. `ssh` lists SSH's
-        ports."""
+        """Create the nftables table `table`. `links` maps the name of each network link, such as
+        `from_2`, to the IP addresses at its other end. `ssh` lists SSH's ports, which are never
+        blocked."""
         self._table, self._links, self._timeout_s = table, links, timeout_s
         self._nft = _nft()
         self._active: Sequence[str] = ()
