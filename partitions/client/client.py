@@ -184,7 +184,8 @@ class Client:
     ) -> tuple[Address, R]:
         """Send a request once, and return the broker's address and its response.
 
-        A route that may be stale is forgotten.
+        If a failure suggests that `to`, such as a partition's leader, is now another broker, the
+        cached broker is dropped.
         """
         exchange = partial(self._exchange, request, version, timeout_s or self.timeout_s, wait_s)
         if addresses := self._any_brokers(to):
@@ -226,7 +227,8 @@ class Client:
         raise ClientError.of_all(causes)
 
     def _any_brokers(self, to: Destination) -> Sequence[Address]:
-        """Return the brokers to try in turn, or none if `to` stands for one particular broker."""
+        """If any broker can serve a request for `to`, return the addresses to try, in order. Return
+        none if `to` means one particular broker, such as a partition's leader."""
         is_any = to is ANY or (to is CONTROLLER and self._brokers_forward)
         return self.routes.in_turn() if is_any else ()
 
@@ -438,7 +440,8 @@ class Client:
         return self.routes.topic_ids[topic]
 
     def forget(self, to: Destination) -> None:
-        """Drop the cached route to a destination, so that the next request looks it up again."""
+        """Forget which broker `to` (such as a partition's leader) is, so that the next request
+        looks it up again."""
         self.routes.known.pop(to, None)
 
     async def look_up(self, to: Destination) -> RoutedBroker:
@@ -494,8 +497,9 @@ class Client:
     async def _coordinators(
         self, wanted: list[CoordinatorDestination]
     ) -> list[RoutedBroker | ClientError]:
-        """Find coordinators of one key type, with as few requests as possible for those not
-        cached."""
+        """Return the broker of each group coordinator or transaction coordinator in `wanted`, which
+        must not mix the two kinds. Those that are not cached are looked up with as few
+        FindCoordinator requests as possible."""
         known = self.routes.known
         found: dict[str, RoutedBroker | ClientError] = {
             of.key: known[of] for of in wanted if of in known

@@ -17,7 +17,9 @@ class ConfigOwnerType(IntEnum):
     BROKER = 4
     GROUP = 32
     STORED = 100
-    """This type is quorate's own, and stands for a folder of the cluster's object store."""
+    """This resource type is not in Apache Kafka. Brokers of earlier releases take queries and
+    commands about tiered storage, such as listing a folder of the object store, as config requests
+    of this type."""
 
 
 class AlterConfigOperation(IntEnum):

@@ -1,4 +1,6 @@
-"""Lists, cancels and retries the records of delay topics, and exports and imports their state.
+"""Sends the requests for delay topics, which hold records until they are due and then deliver them
+to a target topic. It lists, cancels and retries records, and exports and imports which were
+delivered.
 
 A *kept* record is one that the target topic has refused. It stays until it is retried or dropped.
 """
@@ -89,8 +91,8 @@ async def refused(
     with_contents: bool = False,
     limit: int | None = None,
 ) -> list[wire.list_refused.KeptRecord]:
-    """Return a partition's records that the target topic has refused, in the order of their
-    offsets."""
+    """Return the records that a partition of the delay topic `topic` could not deliver when they
+    were due, because its target topic refused them. They are in offset order."""
     found: list[wire.list_refused.KeptRecord] = []
     while limit is None or len(found) < limit:
         request = wire.list_refused.ListRefusedRequest(
@@ -110,10 +112,11 @@ async def refused(
 async def retry(
     client: Client, topic: str, partition: int, offsets: Sequence[int]
 ) -> dict[int, str]:
-    """Deliver refused records to the target topic again, and return the outcomes by offset.
+    """Make the delay topic `topic` try again to deliver the records at `offsets`, which its target
+    topic refused when they were due.
 
-    An outcome is "" if the record was delivered, and otherwise the reason why it stays. Offsets
-    without a refused record are left out.
+    The result maps each offset to "" if its record was delivered, and otherwise to the reason why
+    not. Offsets without a refused record are left out.
     """
     obstacles: dict[int, str] = {}
     for at in range(0, len(offsets), _RETRIED_AT_ONCE):

@@ -18,7 +18,7 @@ from raftlog.addresses import Address
 
 PORT_MAX = 65535
 KEPT_S = 30.0
-"""A resolved host name is cached for this long."""
+"""A host name's addresses are cached for this many seconds after a DNS lookup."""
 SLOW_S = 2.0
 _lock = threading.Lock()
 _lookups: dict[str, _Lookup] = {}

@@ -1,7 +1,8 @@
-"""Fills topics with the batches of another log, and preserves their offsets.
+"""Copies record batches from another log into topics of this cluster, and preserves their offsets.
 
-A topic that is created with the setting SOURCE accepts `append` and refuses producers, until
-`open_topics` is called. Retention deletes nothing from it meanwhile.
+A topic that is created with the setting `import.source` is in import mode: it accepts batches from
+`append` and refuses producers, until `open_topics` is called. Retention deletes nothing from it
+meanwhile.
 """
 
 from __future__ import annotations
@@ -46,7 +47,8 @@ class ImportPiece(NamedTuple):
 
 
 class Filled(NamedTuple):
-    """Holds a partition's log start offset and committed end offset after an import."""
+    """Holds a partition's log start offset and committed end offset, after batches from another log
+    were appended to it with their original offsets."""
 
     log_start: int
     end: int

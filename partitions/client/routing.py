@@ -14,7 +14,8 @@ from partitions.errors import ErrorCode
 from raftlog.addresses import Address
 
 ROUTES_MAX: Final = 1_000_000
-"""A client that has cached more routes than this clears its cache."""
+"""A client caches which broker is each partition's leader and each group's coordinator. It clears
+that cache when it has more items than this."""
 
 
 class TopicPartition(NamedTuple):
@@ -63,7 +64,8 @@ class CoordinatorDestination:
 
 
 class Role(Enum):
-    """Routes a request to any broker, or to the controller."""
+    """Says where to send a request that is not about a particular broker, partition or group: to
+    any broker, or to the controller."""
 
     ANY = "the first broker that responds"
     CONTROLLER = "the controller, or a broker that forwards requests to it"
@@ -75,8 +77,8 @@ Destination = Address | NodeDestination | LeaderDestination | CoordinatorDestina
 
 
 class RoutedBroker(NamedTuple):
-    """Identifies the broker that a destination was resolved to. `node` is -1 if any broker will
-    do."""
+    """The id and address of the broker to send a request to, such as a partition's current leader.
+    `node` is -1 if any broker can serve the request."""
 
     node: int
     address: Address
@@ -102,8 +104,8 @@ class RoutingTable:
         return addresses[first:] + addresses[:first]
 
     def rotate(self) -> None:
-        """Prefer the next broker, because the current one is down or may be cut off from the
-        others."""
+        """Change which broker is tried first for requests that any broker can serve. Call this when
+        the broker that was first so far is down, or may be cut off from the cluster."""
         self._turn += 1
 
     def learn(self, metadata: wire.metadata.MetadataResponse) -> None:

@@ -75,7 +75,8 @@ class SocketConnection(ClientConnection):
         self._closed = self._has_responded = False
         self._authentication_ends = math.inf
         self._failure: Exception = ConnectionAbortedError("the connection was closed")
-        """This is raised to callers that were waiting for the connection when it was closed."""
+        """This exception is raised to callers that were waiting to use this connection when it was
+        closed."""
 
     @property
     @abstractmethod

@@ -19,7 +19,7 @@ from partitions.client.routing import ANY, Destination, TopicPartition
 from partitions.errors import ErrorCode
 
 WAIT_S: Final = 20.0
-"""A broker waits this long for the object store before it reports a timeout."""
+"""A broker waits this many seconds for the object store before it reports a timeout."""
 _STATE: Final = "remote.log.state"
 _R = TypeVar(
     "_R",
@@ -30,8 +30,8 @@ _R = TypeVar(
 
 
 async def folders(client: Client, folder: str = "") -> list[str]:
-    """List the clusters' folders in the object store, or the topics' folders in a cluster's
-    `folder`."""
+    """List folders in the object store of tiered storage. Without `folder`, there is one for each
+    cluster. If `folder` is a cluster's folder, there is one for each of its topics."""
     request = wire.list_stored_folders.ListStoredFoldersRequest(folder=folder)
     response = await unless_lacking(_from_object_store(client, request))
     return list(await _entries(client, folder, []) if response is None else response.folders)
@@ -40,8 +40,9 @@ async def folders(client: Client, folder: str = "") -> list[str]:
 async def stored_partitions(
     client: Client, folder: str, numbers: Sequence[int]
 ) -> list[wire.describe_stored_topic.StoredPartition]:
-    """Describe those of up to 32 partitions that have a manifest in a topic's object store
-    folder."""
+    """Describe what tiered storage holds of the partitions `numbers` (at most 32) of the topic in
+    the object store's `folder`. A partition without a manifest (its list of uploaded segments) is
+    left out."""
     schema = wire.describe_stored_topic
     request = schema.DescribeStoredTopicRequest(folder=folder, partitions=numbers)
     if (response := await unless_lacking(_from_object_store(client, request))) is not None:

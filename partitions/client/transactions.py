@@ -56,7 +56,8 @@ class OpenTransaction(NamedTuple):
     producer_epoch: int
     coordinator_epoch: int
     last_ms: int
-    """This is the timestamp of the producer's last batch in the partition."""
+    """This is the timestamp of the last batch that this open transaction's producer has written to
+    the partition."""
 
 
 class Hanging(NamedTuple):
@@ -64,11 +65,12 @@ class Hanging(NamedTuple):
 
     found: list[OpenTransaction]
     coordinated: list[DescribedTransaction]
-    """These are the coordinators' descriptions of the producers that have open transactions in the
-    searched partitions. A transaction that none of them covers may be hanging."""
+    """A search for hanging transactions first finds the producers with open transactions in some
+    partitions. This has what the transaction coordinators know about those producers. An open
+    transaction that is not covered here may be hanging."""
     coordinators: list[int]
     failures: dict[TopicPartition, ClientError]
-    """These partitions could not be searched, because of these errors."""
+    """This maps each partition that could not be searched for hanging transactions to its error."""
 
 
 # --- at coordinators

@@ -20,8 +20,8 @@ T = TypeVar("T")
 R = TypeVar("R", bound=wire.Response)
 
 _THREADS: Final = trio.CapacityLimiter(256)
-"""This limit replaces trio's small default, because connecting to a machine that is off occupies a
-thread for a long time."""
+"""At most this many threads open connections to brokers at once. trio's default limit is too small,
+because connecting to a machine that is off occupies a thread for a long time."""
 
 
 async def gather(works: Sequence[Coroutine[Any, Any, T]]) -> list[T]:

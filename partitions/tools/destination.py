@@ -1,8 +1,10 @@
-"""Decides which cluster a command or `read_table` connects to, and with which client settings.
+"""Decides which cluster a command or `quorate.read_table` connects to, and with which client
+settings.
 
-An address that is given as an argument wins. Otherwise the environment, the client file and the
-profile have to agree, and the default is used only if none of them names an address. The client
-file's settings override the profile's, and `-X` overrides both.
+An address that is given as an argument wins. Otherwise the environment variables, the client's
+properties file and the profile (a cluster's saved address and credentials) have to agree, and the
+default address is used only if none of them names one. The properties file's settings override the
+profile's, and the option `-X` overrides both.
 """
 
 from __future__ import annotations
@@ -36,8 +38,9 @@ _ALTERNATIVES: Final = (
     ("ssl.keystore.location", "ssl.certificate.location", "ssl.certificate.pem"),
     ("ssl.keystore.location", "ssl.key.location", "ssl.key.pem"),
 )
-"""The settings of each tuple are alternative ways to supply one CA, certificate or key. If a later
-source sets one of them, `merged` drops all of that tuple from the earlier sources."""
+"""Each tuple lists client settings that are alternative ways to supply one CA, certificate or key.
+If an overriding source, such as the option `-X`, has one of them, all of that tuple are dropped
+from the sources that it overrides."""
 
 
 class ClusterChoice(NamedTuple):
@@ -83,7 +86,9 @@ class _Named(NamedTuple):
 
 
 def cluster_of(choice: ClusterChoice) -> CommandDestination:
-    """Resolve the user's options to one cluster. Raises Failed and InvalidFile."""
+    """Return the addresses and client settings of the Kafka cluster that the user means, by the
+    command-line options in `choice`, the environment and any saved profile. Raises Failed and
+    InvalidFile."""
     named, layers, profile, is_chosen = _places(choice)
     if not named and is_chosen:
         raise _usage(f"{layers[0].origin} has no address of a cluster: give --bootstrap")
@@ -128,8 +133,13 @@ def _registry(
 def _places(
     choice: ClusterChoice,
 ) -> tuple[list[_Named], list[ClientSettings], profiles.Profile | None, bool]:
-    """Return the sources of broker addresses, the layers of settings (lowest precedence first), the
-    profile, and whether the user chose that profile explicitly."""
+    """Collect what the command line, the environment and the user's files say about which cluster
+    to use.
+
+    Return four things: each place that names broker addresses; the client settings from each place,
+    lowest precedence first; the profile (a cluster's saved address and credentials), if any; and
+    whether the user named that profile explicitly.
+    """
     typed = typed_settings(choice.client_settings)
     file = choice.client_config or os.environ.get(CLIENT_CONFIG_VARIABLE)
     layers = [_of_file(file)] if file else []
@@ -181,7 +191,8 @@ def _cluster(
 
 
 def store_of(addresses: Sequence[str], profile_name: str | None) -> CommandDestination:
-    """Resolve the user's options to one key-value store. Raises Failed and InvalidFile."""
+    """Return the addresses and settings of the key-value store that the user means, by `addresses`,
+    the environment, or the saved profile `profile_name`. Raises Failed and InvalidFile."""
     profile, is_chosen = _profile(profile_name, implied=True)
     variables = {} if profile is None else profile.meta
     origin = "" if profile is None else f"profile {profile.name}"
@@ -210,7 +221,8 @@ def is_preset() -> bool:
 
 
 def typed_settings(given: Sequence[tuple[str, str]]) -> ClientSettings | None:
-    """Translate the settings of `-X`; None if there are none."""
+    """Validate the client settings that the user has given with the option `-X`, and translate them
+    to librdkafka's names. Return None if there are none."""
     if not given:
         return None
     from metadata.input.properties import Property
@@ -220,7 +232,8 @@ def typed_settings(given: Sequence[tuple[str, str]]) -> ClientSettings | None:
 
 
 def merged(layers: Sequence[dict[str, str]]) -> dict[str, str]:
-    """Merge layers of client settings. A later layer overrides an earlier one."""
+    """Merge client settings from several sources, such as a saved profile and a properties file. A
+    later dict in `layers` overrides an earlier one."""
     found: dict[str, str] = {}
     for layer in layers:
         replaced = {name for some in _ALTERNATIVES if layer.keys() & some for name in some}
@@ -261,8 +274,12 @@ def _of_profile(profile: profiles.Profile) -> ClientSettings:
 
 
 def _agreed(named: list[_Named], port: int, option: str) -> tuple[tuple[Address, ...], str]:
-    """Return the addresses that all sources have in common, and the name of the first source.
-    Raises Invalid if the sources share no address."""
+    """`named` has lists of server addresses from several places, such as an environment variable
+    and a saved profile. Return the addresses that are in all of them, and the name of the first
+    place.
+
+    Raises Invalid if they share no address. Without any list, return `port` on this machine.
+    """
     if not named:
         return (Address("127.0.0.1", port),), "the default"
     lists = []

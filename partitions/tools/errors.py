@@ -49,7 +49,7 @@ class Invalid(Failed):
 
 
 class SettingsRefused(Invalid):
-    """Settings are wrong. The reason has a line for each problem."""
+    """One or more settings are invalid. The message has a line for each problem."""
 
 
 class AuthenticationFailed(Failed):

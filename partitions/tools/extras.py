@@ -35,7 +35,9 @@ def missing(what: str, extra: str, packages: Mapping[str, str]) -> str | None:
 
 
 def require(what: str, extra: str, packages: Mapping[str, str]) -> None:
-    """Raise PreconditionFailed, with a `pip install` line, if a package of the extra is missing."""
+    """Raise PreconditionFailed, with a `pip install` line, if one of `packages` is not installed.
+    They belong to quorate's optional pip extra `extra`, and `what` names the feature that needs
+    them."""
     if sentence := missing(what, extra, packages):
         raise PreconditionFailed(sentence)
 

@@ -1,4 +1,5 @@
-"""Passes warnings, progress and reports of long waits from a running operation to its program.
+"""Passes notices (lines of text with warnings, progress or reports of long waits) from library code
+to the program that shows them to the user.
 
 The program chooses one callback with `send_to`, as it would configure logging. The commands print
 each notice on stderr. Without a callback, notices are dropped.
@@ -29,7 +30,8 @@ def send_to(callback: Callable[[str], object] | None, *, waits: bool = True) -> 
 
 
 def note(text: str) -> None:
-    """Pass one line of text to the callback that `send_to` has set, if any."""
+    """Show the user one line of text, such as a warning or progress, through the callback that the
+    program has registered with `send_to`. Without a callback, the line is dropped."""
     if _callback is not None:
         _callback(text)
 

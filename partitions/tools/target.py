@@ -1,4 +1,5 @@
-"""Defines `Target`: the cluster that an operation uses, and the timeout of its requests."""
+"""Defines `Target`, which tells an admin operation which cluster to connect to, with which client
+settings and request timeout."""
 
 from __future__ import annotations
 

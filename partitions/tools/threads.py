@@ -1,4 +1,5 @@
-"""Runs calls that block in a library, so that the caller can still be interrupted."""
+"""Runs blocking calls into native libraries, such as librdkafka, on background threads, so that the
+calling thread can still be interrupted with Ctrl-C."""
 
 from __future__ import annotations
 

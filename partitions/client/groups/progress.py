@@ -60,7 +60,8 @@ class GroupProgress(NamedTuple):
     """These errors tell why a partition's offsets are unknown. A deleted partition is not a
     failure."""
     hidden: int = 0
-    """This many partitions are left out, because the user may not describe their topics."""
+    """This counts the group's partitions that are missing from its offsets and lag, because the
+    user may not describe their topics."""
 
     @property
     def lag(self) -> int | None:
@@ -82,7 +83,8 @@ class GroupProgress(NamedTuple):
 async def positions(
     client: Client, group: str, kind: GroupProtocol = GroupProtocol.CLASSIC
 ) -> dict[TopicPartition, GroupPosition]:
-    """Return a group's position in each partition where it has one. An unknown group has none."""
+    """Return the offset at which a group resumes consuming, for each partition where it has one.
+    The result is empty for an unknown group."""
     if kind is not GroupProtocol.SHARE:
         return _positions(await offsets.committed(client, group))
     schema = wire.describe_share_group_offsets

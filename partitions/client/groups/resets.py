@@ -22,7 +22,8 @@ class Goal(NamedTuple):
 
     kind: Literal["earliest", "latest", "current", "offset", "shift", "time"]
     number: int = 0
-    """Depending on `kind`, this is the offset, the shift, or the time in ms since 1970."""
+    """This is where to reset a group's offset to. Depending on `kind`, it is an offset, a number of
+    offsets to shift by, or a time in ms since 1970."""
 
 
 class Move(NamedTuple):
@@ -31,7 +32,7 @@ class Move(NamedTuple):
     old: int | None
     new: int
     remark: str | None = None
-    """If the new offset differs from the requested one, this says why."""
+    """If an offset reset chooses another offset than the user has requested, this says why."""
 
 
 async def plan(

@@ -37,11 +37,13 @@ HELD_S: Final = 12.0
 """This many seconds are added to the timeout of a share consumer's requests, because brokers can
 delay a response by up to 10 s."""
 PAUSE_S: Final = 0.2
-"""The consumer backs off for this long after a failure."""
+"""A share consumer backs off for this many seconds after a failure."""
 LEADERS_S: Final = 30.0
-"""Leaders are looked up this often, even if nothing has failed."""
+"""A share consumer refreshes the leaders of its partitions at this interval, in seconds, even if no
+request has failed."""
 _VERSIONS: Final = range(2, 3)
-"""Version 2 is the first that can acquire single records and renew locks."""
+"""ShareFetch and ShareAcknowledge are sent in version 2, the first that can acquire single records
+and renew acquisition locks."""
 _FORGOTTEN: Final = (ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.FENCED_MEMBER_EPOCH)
 _FOR_GOOD: Final = (
     ErrorCode.TOPIC_AUTHORIZATION_FAILED,
@@ -83,7 +85,8 @@ class Fetched(NamedTuple):
 
     messages: list[AcquiredRecord]
     acquired: int
-    """This counts the acquired offsets, including those that have no record."""
+    """This counts the offsets that one ShareFetch has acquired for a share group's member,
+    including offsets that hold no record."""
     failures: list[ClientError]
     """These are the errors of partitions that could not be read."""
     unacknowledged: list[ClientError]
@@ -111,8 +114,12 @@ class ClientShareSession:
     def __init__(
         self, client: Client, leader: Address, group: str, member: str, held_s: float = 0
     ) -> None:
-        """The session takes over `client`, and closes it. `held_s` is extra time for each
-        response."""
+        """Prepare a share session of `member` with the broker at `leader`. Closing the share
+        session also closes `client`.
+
+        `held_s` seconds are added to each request's timeout, because a broker may delay its
+        response.
+        """
         self._client = client
         self._leader = leader
         self._group = group
@@ -122,8 +129,8 @@ class ClientShareSession:
         self._partitions: Set[PartitionId] = set()
         self.is_closed = False
         self.lock_s = 30.0
-        """An acquisition lock expires after this long unless it is renewed. Responses update the
-        value."""
+        """The lock on a record that this member has acquired expires after this many seconds,
+        unless it is renewed. Each response from the broker updates the value."""
 
     def close(self) -> None:
         """Close the session, which releases its acquired records to other members."""
@@ -140,8 +147,11 @@ class ClientShareSession:
         whole_batches: bool = False,
         max_bytes: int = BYTES_MAX,
     ) -> Fetched:
-        """Send the acknowledgements in `done`, and acquire up to `count` records, or their whole
-        batches."""
+        """Send a ShareFetch request that acquires up to `count` records from `partitions`, and
+        carries the acknowledgements in `done`.
+
+        With `whole_batches`, the broker may exceed `count` in order to hand out complete batches.
+        """
         schema, done = wire.share_fetch, done or {}
         self._require_open(for_locks=any(done.values()))
 
@@ -206,9 +216,10 @@ class ClientShareSession:
             raise ClientError.of(ErrorCode.SHARE_SESSION_NOT_FOUND, "the session has ended")
 
     async def _send(self, request: wire.Request[R]) -> R:
-        """Send the session's next request.
+        """Send a request within this share session, and advance the share session's epoch.
 
-        Any failure closes the session, because the broker and the member may no longer agree on it.
+        Any failure closes the share session, because the broker and the member may no longer agree
+        on its state.
         """
         self._epoch += 1
         try:
@@ -276,7 +287,9 @@ class ShareConsumer:
         topic: str,
         on_failure: Callable[[ClientError], None],
     ) -> None:
-        """The consumer opens its own connections to `cluster`. `member` must be a unique member id.
+        """Prepare to consume `topic` in the share group `group`, with the unique member id
+        `member`. The consumer opens connections of its own to the cluster that the client `cluster`
+        uses.
 
         `on_failure` is called with each temporary error that keeps records from arriving.
         """

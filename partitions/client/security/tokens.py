@@ -21,7 +21,8 @@ from partitions.client.security.authentication import refused
 
 RESPONSE_BYTES_MAX: Final = 1 << 20
 KEPT_S: Final = 30.0
-"""A fetched token is reused for all connections that are opened within this time."""
+"""An OAuth access token is reused for all connections that are opened within this many seconds
+after it was fetched."""
 _TOKEN: Final = re.compile(r"[!-~]+")
 
 
@@ -50,8 +51,8 @@ class Provider:
         tls: ssl.SSLContext,
         timeout_s: float,
     ) -> None:
-        """`form` returns the fields of a token request. `secret` is the client id and secret, if
-        any.
+        """Prepare to fetch OAuth access tokens from the endpoint at `url`. `form` returns the
+        fields to post there. `secret` is the OAuth client id and client secret, if any.
 
         For Azure's metadata service, `form` is None: that service takes a GET without a proxy.
         """

@@ -24,7 +24,8 @@ class MetricsEndpoint(NamedTuple):
     """The address of a broker's admin port, with the settings in which it was found."""
 
     address: Address | None
-    """This is None if the broker has no `admin.listener`."""
+    """This is where the broker serves its metrics over HTTP, or None if it has no `admin.listener`
+    setting."""
     settings: Mapping[str, str]
     """This maps the names of all the broker's settings to their values."""
 
@@ -55,7 +56,8 @@ def get(
     tls: ssl.SSLContext | None,
     bytes_max: int = BODY_BYTES_MAX,
 ) -> AdminPortResponse:
-    """Request a page from an admin port. If plain HTTP fails and `tls` is given, try HTTPS."""
+    """Send an HTTP GET for `path` to a broker's admin port. If plain HTTP fails and `tls` is given,
+    try HTTPS."""
     try:
         with dial(port, left_s(deadline)) as plain:
             return admin_port.get(plain, str(port), path, deadline, bytes_max=bytes_max)

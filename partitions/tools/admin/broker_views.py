@@ -58,7 +58,8 @@ class BrokerView:
     draining: bool | None = None
     """This says whether the broker is being drained, or is None if that is unknown."""
     levels: Levels | None = None
-    """This has the cluster's feature level and the broker's highest, or is None if unknown."""
+    """This has the cluster's feature level (like Kafka's `metadata.version`) and the highest one
+    that this broker supports, or is None if they are unknown."""
     store: BrokerStoreView | None = None
     """This is the broker's view of the embedded key-value store, or None if it has no part in
     one."""
@@ -67,7 +68,8 @@ class BrokerView:
     faults: tuple[str, ...] = ()
     """Each sentence names a location where the broker has lately caught an unexpected exception."""
     lagging: tuple[LaggingGroup, ...] | None = None
-    """These Raft groups are led by the broker and have lagging replicas. None means unknown."""
+    """This lists the partitions and quorums that this broker leads and that have lagging replicas.
+    It is None if the broker cannot report that."""
     racks: Mapping[int, str] = field(default_factory=dict)
     """This maps node ids to racks, for the listed brokers that have a rack."""
     warnings: tuple[str, ...] = ()
@@ -86,8 +88,8 @@ class BrokerView:
     hidden_topics: int = 0
     """This counts the topics that the user may not describe."""
     hidden: tuple[wire.metadata.MetadataResponsePartition, ...] = ()
-    """These partitions belong to topics that the user may not describe. The broker reports them
-    without their topics' names, so that they count towards the cluster's health."""
+    """This has the metadata of the partitions whose topics the user may not describe. The broker
+    reports them without topic names, so that they can still count towards the cluster's health."""
     registered: Mapping[int, Address] = field(default_factory=dict)
     """This has the addresses of all registered brokers by id, including fenced ones.
 
@@ -136,14 +138,15 @@ async def ask_brokers(
 
 
 def require_view(found: Found) -> None:
-    """Raise Failed if no broker has responded."""
+    """Raise Failed if `found`, the result of querying each broker separately, has only errors."""
     errors = [answer for answer in found.values() if isinstance(answer, ClientError)]
     if len(errors) == len(found):
         raise connecting.nobody_responds(errors)
 
 
 async def view_of(client: Client, address: Address) -> BrokerView:
-    """Query one broker for its view. Fields that other Kafka servers do not report stay unknown."""
+    """Ask the broker at `address` how it sees the cluster: its brokers, controller, voters, topics
+    and problems. Fields that other Kafka servers do not report stay unknown."""
     answer = await metadata(client, address)
     listed = {each.node_id: Address(each.host, each.port) for each in answer.brokers}
     racks = {each.node_id: each.rack for each in answer.brokers if each.rack}

@@ -101,8 +101,8 @@ async def _highest_of_all(client: Client) -> Levels:
 
 
 async def raise_level(client: Client, *, validate_only: bool) -> Levels:
-    """Raise the feature level to the highest that any broker supports. Return the former level and
-    that highest one."""
+    """Raise the cluster's feature level (like Kafka's `metadata.version`) to the highest that any
+    broker supports. Return the former level and that highest one."""
     found = await _highest_of_all(client)
     update = wire.update_features.FeatureUpdateKey(
         feature=LEVEL_FEATURE, max_version_level=found.highest

@@ -19,8 +19,9 @@ from partitions.tools.notices import note
 
 LOOK_S = 0.5
 SETTLE_S = 2.0
-"""After requesting a compaction, the command keeps waiting for at least this many seconds even if
-replicas report errors, because these may be left over from an earlier compaction."""
+"""After requesting a compaction, `quorate topic compact` keeps waiting for at least this many
+seconds even if replicas report errors, because those may be left over from an earlier
+compaction."""
 DISABLED = "log.cleaner.enable is false on this broker"
 NOT_RUNNING = "unknown: this broker is not running"
 PREFIX = "quorate_partition_"
@@ -65,7 +66,8 @@ class ReplicaState:
     """This says why the replica cannot be compacted, or why its state is unknown."""
 
     def take(self, told: wire.describe_compaction.CompactedReplica) -> None:
-        """Update this state from the broker's response."""
+        """Update this replica's dirty ratio, time of last compaction and error from `told`, its
+        broker's DescribeCompaction response."""
         self.dirty_ratio = round(told.dirty_ratio, 3)
         self.requested_ms, self.error = told.completed_time, told.failure
         if told.ended_time:
@@ -73,7 +75,7 @@ class ReplicaState:
             self.compacted = ended.isoformat(timespec="seconds")
 
     def row(self) -> CompactionRow:
-        """Return the columns that `quorate topic compact` prints."""
+        """Return this replica's compaction state as a row for `quorate topic compact` to print."""
         return {
             "topic": self.topic,
             "partition": self.partition,
@@ -94,8 +96,12 @@ class CompactionWatch:
         replicas: Sequence[tuple[int, int]],
         tls: ssl.SSLContext | None,
     ) -> None:
-        """`replicas` has a (partition, broker) pair for each replica. `tls` is used for the admin
-        ports of earlier releases, which report compaction only in their metrics."""
+        """Prepare to poll how far the replicas of `topic` are compacted. `replicas` has a
+        (partition, broker) pair for each.
+
+        Brokers of earlier releases report compaction only in their metrics, and `tls` is used to
+        fetch those over HTTPS.
+        """
         self._client, self._topic, self._replicas, self._tls = client, topic, replicas, tls
         self._ports: dict[int, MetricsEndpoint] = {}
 
@@ -157,8 +163,9 @@ class CompactionWatch:
         return list(told.values())
 
     async def wait(self, requested_ms: int, wait_s: float) -> list[ReplicaState]:
-        """Poll until every replica has completed the request of `requested_ms` or failed, or until
-        `wait_s` have passed. Progress goes to `notices`."""
+        """Poll until every replica has failed, or has done the compaction that was requested at the
+        timestamp `requested_ms`, but for at most `wait_s`. Show the user the progress, and return
+        the replicas' last states."""
         network = self._client.network
         began, told = network.now_s(), -1
         while True:

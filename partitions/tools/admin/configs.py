@@ -31,7 +31,8 @@ TYPES = {
 
 
 class ConfigOwner(NamedTuple):
-    """The owner of settings: a topic, a group, a broker, or all brokers (an empty name)."""
+    """Names what a group of settings belongs to: a topic, a group, one broker, or all brokers (an
+    empty name). Kafka calls this a config resource."""
 
     kind: ConfigOwnerType
     name: str
@@ -97,7 +98,8 @@ def plain_value(kind: ConfigOwnerType, name: str, text: str) -> str:
 
 
 async def describe(client: Client, owner: ConfigOwner) -> list[SettingRow]:
-    """Return every setting of `owner` with its value, source, type, documentation and synonyms."""
+    """Return every setting of `owner` (a topic, a group, a broker or all brokers) with its value,
+    source, type, documentation and synonyms."""
     with doing(f"describing {owner}", takes="a broker that serves clients"):
         to = await _address(client, owner) if owner.is_one_broker else ANY
         found = await configs.describe(client, owner.kind, [owner.name], to=to, in_detail=True)
@@ -107,7 +109,7 @@ async def describe(client: Client, owner: ConfigOwner) -> list[SettingRow]:
 async def given(
     client: Client, kind: ConfigOwnerType, names: Iterable[str], to: Destination
 ) -> dict[str, list[SettingValue]]:
-    """Return the non-default settings of several owners, by owner name.
+    """Return the non-default settings of each topic, group or broker in `names`, by name.
 
     Secret values are None. A topic that was deleted in the meantime has no settings.
     """

@@ -77,7 +77,8 @@ def run(
 
 @contextmanager
 def connected(target: Target) -> Iterator[Client]:
-    """Provide a client for several operations, and turn a ClientError in the block into Failed."""
+    """Provide a client of the cluster `target` for the body of a `with` statement, and close it
+    afterwards. A ClientError from the body is raised as Failed."""
     client = Client(network(target), target.bootstrap, timeout_s=target.timeout_s)
     try:
         with closing(client):
@@ -93,8 +94,8 @@ def complete(work: Coroutine[Any, Any, T]) -> T:
 
 
 def network(target: Target) -> Network:
-    """Create the client's socket layer from the target's settings. Raises Invalid if one is
-    wrong."""
+    """Create the blocking socket layer for a client of the cluster `target`, with the user's client
+    id, TLS and SASL settings. Raises Invalid if a setting is wrong."""
     return sockets.Sockets(
         dict(target.client_settings).get("client.id", CLIENT_ID),
         security(target),
@@ -106,7 +107,8 @@ def network(target: Target) -> Network:
 
 @lru_cache(maxsize=1)
 def security(target: Target) -> Security:
-    """Parse the target's TLS and SASL settings. Raises Invalid if one is wrong."""
+    """Parse the TLS and SASL settings with which the user connects to the cluster `target`. Raises
+    Invalid if one is wrong."""
     if not target.client_settings:
         return Security()
     from partitions.tools.client_settings.security import parse
@@ -130,8 +132,8 @@ async def greet(client: Client) -> None:
 
 
 async def _responding(client: Client, addresses: Sequence[Address]) -> Address:
-    """Return an address that responds. Each is tried briefly in turn; if none responds, all are
-    tried in parallel with the full timeout."""
+    """Return one of `addresses` at which a broker responds. Each is tried briefly in turn; if none
+    responds, all are tried in parallel with the client's whole timeout."""
     request = wire.api_versions.ApiVersionsRequest()
     limit_s = min(step_s(GREETING_S, client.timeout_s), client.timeout_s / len(addresses))
     for address in addresses:
@@ -235,7 +237,8 @@ def retold(error: ClientError | Failed, reason: str) -> Failed:
 
 
 def timeout_advice(*, unknown: bool) -> str:
-    """Return the advice for a timeout. `unknown` means that the change may have been applied."""
+    """Return the sentence that tells the user what to do after a request has timed out. With
+    `unknown`, it also warns that the requested change may still be applied."""
     still = "it may still be applied. " if unknown else ""
     return f"{still}Raise --timeout, or see `quorate cluster status`"
 

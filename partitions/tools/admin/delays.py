@@ -19,8 +19,8 @@ DELAY_PREFIX: Final = "delay."
 """By default, a delay topic is named with this prefix and the name of its target topic."""
 TOPICS_PER_REQUEST: Final = 500
 LEADERS: Final = "the leaders of its partitions"
-"""When a request about a delay topic takes long, the user is told that the response needs these
-brokers."""
+"""When a request about a delay topic takes long, a message tells the user which brokers have to
+respond. This is the phrase that names them."""
 _SIZE_LIMIT: Final = "max.message.bytes"
 
 
@@ -31,11 +31,14 @@ class DelayTopic(NamedTuple):
     partitions: int
     target: str
     target_partitions: int | None
-    """This is None if the target topic is deleted, or the user may not describe it."""
+    """This is the partition count of the topic to which due records are delivered. It is None if
+    that topic is deleted, or the user may not describe it."""
     is_orphan: bool = False
-    """This is True if the target topic was deleted, and a new topic has taken its name."""
+    """This is True if the topic to which this delay topic delivers its due records was deleted, and
+    a new topic has taken its name."""
     max_ms: int | None = None
-    """This is the longest allowed delay, or None if the user may not read the topic's settings."""
+    """A record in this delay topic may be delayed by at most this many milliseconds. It is None if
+    the user may not read the topic's settings."""
 
 
 class DelayedRecord(NamedTuple):
@@ -117,7 +120,8 @@ async def all_delay_topics(client: Client, likely: Iterable[str] = ()) -> list[D
 
 
 async def _target_of(client: Client, name: str) -> str:
-    """Request a delay topic's target from its leader. Return "" if it is not a delay topic."""
+    """Return the topic to which the delay topic `name` delivers its records when they are due, by
+    asking the leader of its partition 0. Return "" if `name` is not a delay topic."""
     try:
         return (await delays.describe(client, name, 0)).target
     except ClientError as error:
@@ -148,7 +152,8 @@ async def delay_topics_of(client: Client, name: str) -> list[DelayTopic]:
 
 
 async def required_delay_topics(client: Client, name: str) -> list[DelayTopic]:
-    """Return the delay topics of `name` as `delay_topics_of` does, but raise NotFound for none."""
+    """Return the delay topic `name`, or else the delay topics that deliver their due records to the
+    topic `name`. Raise NotFound if there are none."""
     if found := await delay_topics_of(client, name):
         return found
     raise NotFound(
@@ -167,8 +172,9 @@ async def _described(client: Client, name: str) -> wire.metadata.MetadataRespons
 async def create(
     client: Client, target: str, name: str, settings: dict[str, str], if_not_exists: bool
 ) -> tuple[DelayTopic, bool]:
-    """Create a delay topic with its target's partition count, replication factor and size limit.
-    Return it, and whether it was newly created."""
+    """Create the delay topic `name`, which delivers records to the topic `target` when they are
+    due. It gets the partition count, replication factor and message size limit of `target`. Return
+    it, and whether it was newly created."""
     parts = (await _described(client, target)).partitions
     of_target = await configs.describe(
         client, ConfigOwnerType.TOPIC, [target], [_SIZE_LIMIT], accept=ALL_ERRORS
@@ -206,8 +212,8 @@ async def checks_schemas(client: Client, topic: str) -> bool:
 
 
 def require_bound(delay_topic: DelayTopic) -> None:
-    """Fail if the delay topic's target was deleted and recreated, since the new topic would never
-    receive its records."""
+    """Fail if the topic to which `delay_topic` delivers its due records was deleted and created
+    again, since the new topic would never receive them."""
     if delay_topic.is_orphan:
         setting = f"{DELAY_TARGET}={delay_topic.target}"
         raise Failed(
@@ -219,7 +225,8 @@ def require_bound(delay_topic: DelayTopic) -> None:
 
 
 async def states(client: Client, delay_topic: DelayTopic) -> list[DelayStateRow]:
-    """Query the leaders, and return the counts of each partition of the delay topic."""
+    """Ask the leaders how many records in each partition of `delay_topic` are waiting, are overdue,
+    or were refused by the topic that they are delivered to."""
     asked = {n: delays.describe(client, delay_topic.name, n) for n in range(delay_topic.partitions)}
     return [
         {
@@ -259,8 +266,9 @@ async def scan(
     take: Callable[[list[DelayedRecord]], bool],
     page_records: int = delays.PAGE_RECORDS,
 ) -> None:
-    """Give `take` the records of a partition in pages, in the order of their delivery, for as long
-    as it returns True."""
+    """Call `take` with the records that wait in one partition of a delay topic, up to
+    `page_records` at a time and in the order in which they are due. Stop when `take` returns
+    False."""
     after = (-1, -1)
     while True:
         page = await delays.describe(client, delay_topic, partition, page_records, after)

@@ -115,8 +115,8 @@ async def _leads_quorum(client: Client, broker: int) -> bool:
 async def wait_until_drained(
     network: Network, broker: int, ask: Callable[[], Awaitable[Leaderships]], wait_s: float
 ) -> Leaderships:
-    """Poll until `broker` leads nothing that can move, or `wait_s` have passed. Progress goes to
-    `notices`."""
+    """Poll by calling `ask` until `broker` has no leadership left that another broker could take,
+    or `wait_s` have passed. The user is shown the progress."""
     due, told = network.now_s() + wait_s, ""
     while True:
         leads = await ask()

@@ -1,4 +1,5 @@
-"""Maps Kafka's error codes to their names and to subclasses of `Failed`."""
+"""Maps Kafka's error codes to their names, and to the exceptions that commands raise (subclasses of
+`Failed`)."""
 
 from __future__ import annotations
 

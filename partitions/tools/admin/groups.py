@@ -52,7 +52,8 @@ from partitions.tools.errors import Failed, NotFound, TimedOut, common_type
 from partitions.tools.target import step_s
 
 Plan = Goal | Mapping[TopicPartition, Goal]
-"""An offset reset has either one goal for all partitions, or a goal for each partition."""
+"""This says where to reset a group's offsets to, such as the earliest offset or a time: either once
+for all partitions, or separately for each."""
 
 
 LOCKED, REDELIVERED, BACKOFF = "locked", "redelivered", "backoff"
@@ -60,8 +61,8 @@ METRICS_S = 3.0
 """A broker gets this many seconds to respond to an HTTP request for its metrics. The limit grows
 with a `--timeout` above the default."""
 COORDINATOR = "its coordinator and the leaders of its partitions"
-"""When a request about a group takes long, the user is told that the response needs these
-brokers."""
+"""When a request about a consumer, share or streams group takes long, a message tells the user
+which brokers have to respond. This is the phrase that names them."""
 
 
 class NoSuchGroup(NotFound):

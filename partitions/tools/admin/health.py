@@ -49,7 +49,8 @@ class BrokerStatus(TypedDict):
 
 
 class Unchecked(TypedDict):
-    """A health check that was skipped. `cause` is DENIED or UNSUPPORTED."""
+    """A part of the cluster's health that could not be examined. `cause` says whether the user
+    lacks a permission (DENIED) or a broker's release is too old (UNSUPPORTED)."""
 
     cause: str
     text: str
@@ -63,7 +64,8 @@ class ClusterStatus(TypedDict):
     healthy: bool
     reasons: list[str]
     outages: list[str]
-    """These are the reasons why clients fail although their partitions have leaders."""
+    """Each message gives a reason why client requests fail although their partitions have leaders,
+    for example that no majority of replicas can store a write."""
     warnings: list[str]
     unchecked: list[Unchecked]
     voters: list[int] | None
@@ -270,7 +272,9 @@ def _groups(groups: list[tuple[str, int]]) -> str:
 
 
 def _unchecked(main: BrokerView, views: Mapping[int, BrokerView]) -> list[Unchecked]:
-    """List the checks that could not be made. They are warnings, and do not affect the verdict."""
+    """List the parts of the cluster's health that could not be examined, because the user lacks a
+    permission or a broker's release is too old. They are only warnings, and do not make the cluster
+    count as unhealthy."""
     if main.is_denied:
         text = (
             "the controller, the store, disks and the lag of replicas were not checked: this user "
@@ -317,7 +321,8 @@ def store_follows(found: Found) -> bool:
 
 
 def _addresses(found: Found) -> dict[int, Address]:
-    """Return the address of every broker that any response lists."""
+    """Return, by broker id, the address of every broker that is listed in the Metadata response of
+    any broker in `found`."""
     brokers: dict[int, Address] = {}
     for view in _all(found):
         brokers.update(view.brokers)
@@ -360,7 +365,8 @@ def _gone(
     voters: tuple[int, ...] | None,
     partitions: Partitions,
 ) -> list[int]:
-    """Return the voters and replica holders that no broker lists as running."""
+    """Return the ids of the brokers that are voters of the metadata quorum or hold replicas, but
+    are missing from the running `brokers`."""
     holders = {node for _, p in partitions for node in p.replica_nodes}
     return sorted(holders.union(voters or ()) - set(brokers))
 
@@ -435,8 +441,8 @@ def _wrongly_advertised(found: Found, brokers: Mapping[int, Address]) -> list[st
 
 
 def _disagreements(views: Mapping[int, BrokerView]) -> list[str]:
-    """Report where the brokers' views contradict each other, which is normal just after a
-    change."""
+    """Return a message for each fact that brokers disagree on, such as the controller or the list
+    of brokers. That is normal just after the fact has changed."""
     reasons = []
     said = {node: view.controller for node, view in views.items()}
     if len(set(said.values())) > 1:

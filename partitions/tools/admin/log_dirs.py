@@ -47,8 +47,8 @@ class LogDirRow(TypedDict):
 
 
 async def collect(client: Client, topics: Iterable[str]) -> list[LogDirRow]:
-    """Return a row for each broker, sorted by id. If `topics` is not empty, count only their
-    replicas."""
+    """Describe each broker's data directory, with its free space and its replicas' sizes, sorted by
+    broker id. If `topics` is not empty, only their replicas are counted."""
     wanted, addresses = set(topics), await brokers(client)
     answers = await ask_each(client, addresses, step_s(ASK_S, client.timeout_s), ask)
     return [row(node, addresses[node], answers[node], wanted) for node in sorted(answers)]
@@ -74,8 +74,8 @@ async def require_all_topics_visible(client: Client, listed: Container[str]) -> 
 
 
 def without_copies(rows: Iterable[LogDirRow], topics: Iterable[str]) -> list[str]:
-    """Return the `topics` of which no broker has a replica, or nothing if a broker's row has an
-    error."""
+    """Return the `topics` that have no replica in any broker's data directory, as `rows` describes
+    these. Return none if some broker could not report its directory."""
     rows = list(rows)
     held = {copy["topic"] for row in rows for copy in row["partitions"]}
     return [] if any(row["reason"] for row in rows) else [t for t in topics if t not in held]
@@ -115,7 +115,8 @@ def row(
     answer: wire.describe_log_dirs.DescribeLogDirsResponse | ClientError,
     wanted: set[str],
 ) -> LogDirRow:
-    """Build a broker's row from its response. If the request failed, `reason` has the error."""
+    """Convert a broker's DescribeLogDirs response, `answer`, to a row of output. If the request has
+    failed, the row's field `reason` has the error."""
     if isinstance(answer, ClientError):
         return _failed_row(node, address, f"unreachable, {told(answer)}", failure(answer).kind)
     if answer.error_code or not answer.results:

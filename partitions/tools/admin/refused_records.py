@@ -1,5 +1,8 @@
-"""Lists, retries and drops the records that delay topics keep because their targets refused
-them."""
+"""Lists, retries and discards the records that delay topics could not deliver.
+
+A delay topic holds records until they are due, and then produces them to a target topic. If the
+target topic refuses a record, the delay topic keeps it.
+"""
 
 from __future__ import annotations
 
@@ -93,7 +96,8 @@ async def offsets_in(client: Client, delay_topic: str, partition: int) -> list[i
 async def retry(
     client: Client, delay_topic: str, partition: int, offsets: Sequence[int]
 ) -> list[RefusedOutcome]:
-    """Deliver refused records to the target topic again, and return the outcome of each."""
+    """Make `delay_topic` try again to deliver the records at `offsets`, which its target topic
+    refused when they were due. Return the outcome for each offset."""
     obstacles = await delays.retry(client, delay_topic, partition, offsets)
     outcomes = {offset: STAYS if obstacle else DELIVERED for offset, obstacle in obstacles.items()}
     rows = rows_of(delay_topic, partition, offsets, outcomes)

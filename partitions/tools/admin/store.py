@@ -26,7 +26,8 @@ class BrokerStoreView(NamedTuple):
     """These are the node ids of the key-value store's members that the reporting broker can reach,
     and whose replicas are intact."""
     damage: str = ""
-    """This says why the broker's own replica is offline, and is empty if it is not."""
+    """If the reporting broker's replica of the embedded key-value store is offline, this says why.
+    Otherwise it is empty."""
 
 
 class StoreStatus(TypedDict):
@@ -59,8 +60,8 @@ async def describe(client: Client, address: Address) -> BrokerStoreView | None:
 
 
 def best(views: Mapping[int, BrokerStoreView]) -> BrokerStoreView | None:
-    """Pick the most recent view of the key-value store, preferring the leader's. Return None if no
-    broker has one."""
+    """Pick, among the brokers' reports on the embedded key-value store's Raft group, the one with
+    the highest term, preferring the leader's. Return None if there are no reports."""
 
     def rank(node: int) -> tuple[int, bool, int, int]:
         view = views[node]
@@ -70,7 +71,8 @@ def best(views: Mapping[int, BrokerStoreView]) -> BrokerStoreView | None:
 
 
 def document(view: BrokerStoreView | None) -> StoreStatus | None:
-    """Return the fields of a view that commands print, or None if there is no key-value store."""
+    """Return the leader, voters and learners of the embedded key-value store for JSON output, as
+    one broker has reported them in `view`. Return None if `view` is None."""
     if view is None:
         return None
     return {"leader": view.leader, "voters": list(view.voters), "learners": list(view.learners)}

@@ -1,4 +1,5 @@
-"""Finds the topic whose schemas apply to a record: a delay topic uses those of its final target."""
+"""Finds the topic whose schemas apply to a record. A delay topic, which forwards records when they
+are due, uses the schemas of the topic in which its records end up."""
 
 from __future__ import annotations
 

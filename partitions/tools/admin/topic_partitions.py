@@ -26,7 +26,8 @@ TopicAndPartition = tuple[str, int]
 SIMILAR = 0.75
 """A topic whose name is at least this similar (0 to 1) to a missing one is suggested instead."""
 EXPLAINED_MAX = 5
-"""At most this many missing names get a suggestion, since each is compared with all topics."""
+"""If the user names topics that do not exist, a similar name is suggested for at most this many of
+them, since each has to be compared with all topics."""
 
 
 class PartitionSelection(NamedTuple):
@@ -34,11 +35,13 @@ class PartitionSelection(NamedTuple):
 
     topic: str
     partitions: tuple[int, ...]
-    """If it is empty, all partitions of the topic are meant."""
+    """These are the partition numbers that the user has named. If there are none, all partitions of
+    the topic are meant."""
 
 
 async def existing(client: Client, wanted: Sequence[PartitionSelection]) -> list[TopicPartition]:
-    """Expand the selections into partitions. Fail if a topic or a partition does not exist."""
+    """List the partitions that the `topic[:partition,...]` arguments in `wanted` stand for. Fail if
+    a topic or a partition does not exist."""
     counts = {x.name or "": len(x.partitions) for x in (await client.metadata()).topics}
     await require_listed(client, [each.topic for each in wanted], counts)
     return existing_in(counts, wanted)
@@ -47,8 +50,8 @@ async def existing(client: Client, wanted: Sequence[PartitionSelection]) -> list
 def existing_in(
     counts: Mapping[str, int], wanted: Iterable[PartitionSelection]
 ) -> list[TopicPartition]:
-    """Expand the selections into partitions, given each topic's partition count. Fail if a
-    partition does not exist."""
+    """List the partitions that the `topic[:partition,...]` arguments in `wanted` stand for, given
+    each topic's partition count. Fail if a partition does not exist."""
     found: set[TopicPartition] = set()
     for topic, partitions in wanted:
         for number in partitions:
@@ -135,11 +138,13 @@ class Positions(NamedTuple):
 
     offsets: dict[TopicPartition, int]
     gone: set[TopicPartition]
-    """These partitions do not exist, or no longer do."""
+    """This has the partitions whose offsets were requested, but which do not exist or no longer
+    do."""
     failures: dict[TopicPartition, Failed]
 
     def required(self) -> dict[TopicPartition, int]:
-        """Return the offsets of all partitions, or raise the first failure."""
+        """Return the offset that each requested partition's leader has reported. If a partition no
+        longer exists or its request has failed, raise that failure instead."""
         for partition in self.gone:
             raise NotFound(f"{partition[0]} no longer has partition {partition[1]}")
         for failed in self.failures.values():

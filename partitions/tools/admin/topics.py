@@ -82,7 +82,8 @@ async def described(client: Client) -> dict[str, Sequence[wire.metadata.Metadata
 
 
 async def partition_rows(client: Client, names: Sequence[str]) -> list[PartitionRow]:
-    """Return a row for each partition of the named topics. Fail if a topic is not listed."""
+    """Describe each partition of the topics in `names` by its leader, replicas and ISR. Fail if a
+    topic does not exist, or the user may not describe it."""
     found = await described(client)
     await require_listed(client, names, found)
     return [
@@ -99,9 +100,9 @@ async def partition_rows(client: Client, names: Sequence[str]) -> list[Partition
 
 
 async def add_offsets(client: Client, rows: list[PartitionRow]) -> list[Failed]:
-    """Add each partition's log start offset and end offset to its row, and return the failures.
-    If a leader does not respond, the offset is None, and no second request is sent for that
-    partition."""
+    """Add the log start offset and the end offset to each partition's description in `rows`, and
+    return the failures. If a leader does not respond, the offset is None, and no second request is
+    sent for that partition."""
     failures: dict[TopicPartition, Failed] = {}
     wanted = [TopicPartition(row["topic"], row["partition"]) for row in rows]
     for time in (EARLIEST, LATEST):
@@ -251,7 +252,8 @@ async def grow(client: Client, name: str, total: int) -> None:
 async def trim(
     client: Client, wanted: PartitionSelection, before: int | None
 ) -> dict[TopicPartition, int | ClientError]:
-    """Delete the records before an offset, or all; returns the first offset of each partition."""
+    """Delete the records below the offset `before` from the `wanted` partitions, or all their
+    records if it is None. Return each partition's new log start offset, or its error."""
     offsets = dict.fromkeys(await existing(client, [wanted]), LATEST if before is None else before)
     with doing(f"trimming {wanted.topic}", takes="the leaders of its partitions"):
         return await topics.trim(client, offsets)
@@ -260,7 +262,8 @@ async def trim(
 async def preview_trim(
     client: Client, wanted: PartitionSelection, before: int | None
 ) -> dict[TopicPartition, int | ClientError]:
-    """Predict each partition's first offset, or its error, after `trim`, without deleting."""
+    """Predict each `wanted` partition's log start offset, or its error, if the records below the
+    offset `before` (all for None) were deleted. Nothing is deleted."""
     topic_partitions = await existing(client, [wanted])
     firsts = await list_offsets(client, dict.fromkeys(topic_partitions, EARLIEST))
     ends = await list_offsets(client, dict.fromkeys(topic_partitions, LATEST))

@@ -35,6 +35,7 @@ async def warning(client: Client, names: Sequence[str], factor: int = -1) -> str
 
 
 async def warn(client: Client, names: Sequence[str], factor: int = -1) -> None:
-    """Send a warning to `notices` if any of the topics has two replicas."""
+    """Warn the user if any of the topics in `names` has two replicas, since Raft then cannot
+    tolerate the loss of either."""
     if text := await warning(client, names, factor):
         note(f"quorate: warning: {text}")

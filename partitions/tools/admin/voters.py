@@ -14,7 +14,8 @@ from partitions.tools.notices import note
 TIMEOUT_MS = 30_000
 LOOK_S = 0.2
 QUIET_S = 2.0
-"""A wait for the key-value store is reported only after this many seconds."""
+"""After removing a voter of the metadata quorum, a command waits until the embedded key-value store
+no longer needs that broker. It tells the user so once the wait has taken this many seconds."""
 
 
 async def change(client: Client, broker: int, *, vote: bool) -> None:

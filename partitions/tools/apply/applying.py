@@ -1,5 +1,5 @@
-"""Takes the steps that bring a cluster in line with a file's declarations, and verifies the
-result."""
+"""Carries out `quorate apply`: creates and changes topics, group settings and schemas until a
+cluster matches what a file declares, and verifies the result."""
 
 from __future__ import annotations
 
@@ -31,11 +31,12 @@ def apply_declarations(
     dry_run: bool = False,
     wait_s: float = WAIT_S,
 ) -> None:
-    """Create and change what the cluster lacks of `declared`, calling `on_change` for each change.
+    """Create and change topics, group settings and schemas until the cluster `target` matches
+    `declared`, calling `on_change` for each change.
 
-    Nothing changes before all steps are validated. The call returns when the cluster shows the
-    changes and the new partitions have leaders. It raises Failed; running it again takes the
-    remaining steps.
+    Nothing is changed before all changes are validated. The call returns when the cluster shows
+    them and the new partitions have leaders. If it raises Failed, calling it again makes the
+    remaining changes.
     """
     registry = RegistryClient(registry_of(target)) if declared.schemas else None
     with connected(target) as client:

@@ -23,7 +23,8 @@ class DeclaredSettings:
     name: str
     config: Mapping[str, str]
     defaults: Mapping[str, str] = field(default_factory=dict)
-    """These settings are applied only where the group or topic has no value of its own."""
+    """`quorate apply` sets each of these settings only if the group or topic has no value of its
+    own for it."""
 
 
 @dataclass(frozen=True)
@@ -42,22 +43,24 @@ class DeclaredSchema(NamedTuple):
     type: str
     text: str
     references: Mapping[str, tuple[str, int | None]]
-    """This maps each name that the schema refers to onto a subject and a version, if one is
-    given."""
+    """This maps each name that this schema imports to the subject that holds the imported schema,
+    and to its version, or None if the user has given none."""
     compatibility: str
     normalize: bool
 
 
 class Declarations(NamedTuple):
-    """Everything that a file of `quorate apply` declares, in dependency order: a delay topic comes
-    after its target, and a schema after those that it refers to."""
+    """The groups, topics and schemas that a file of `quorate apply` declares, in dependency order.
+    A delay topic comes after the topic to which it delivers its records, and a schema after those
+    that it refers to."""
 
     groups: list[DeclaredSettings]
     topics: list[DeclaredTopic]
     schemas: list[DeclaredSchema]
 
     def with_at_most(self, replicas: int) -> Declarations:
-        """Return the declarations with every replication factor lowered to at most `replicas`."""
+        """Return a copy in which every declared topic's replication factor is lowered to at most
+        `replicas`."""
         topics = [
             replace(each, replication_factor=min(replicas, each.replication_factor))
             for each in self.topics
@@ -91,7 +94,8 @@ class ApplyStep(NamedTuple):
 
 @contextmanager
 def at(location: str) -> Iterator[None]:
-    """Prefix any failure in the block with `location`, the declaration's key in the file."""
+    """Prefix the message of any failure in the body of a `with` statement with `location`, which
+    says where in the file of `quorate apply` the affected item is declared."""
     try:
         yield
     except ClientError as error:

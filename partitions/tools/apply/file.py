@@ -98,8 +98,8 @@ def read_declarations(path: Path) -> Declarations:
 
 
 class _Table:
-    """A TOML table of the file. An invalid value is recorded in `mistakes`, and reading
-    continues."""
+    """One TOML table in the file that `quorate apply` reads. An invalid value is recorded in the
+    list `mistakes` instead of being raised, so that all can be reported together."""
 
     def __init__(self, prefix: str, values: Mapping[str, Any], mistakes: list[str]) -> None:
         self._prefix, self.values, self.mistakes = prefix, values, mistakes

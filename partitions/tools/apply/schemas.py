@@ -1,7 +1,8 @@
-"""Compares declared schemas with a schema registry, and yields the steps that register them.
+"""Compares the schemas that a file of `quorate apply` declares with those in a schema registry, and
+yields the changes that register the missing ones.
 
 A registry cannot validate a schema whose references or compatibility level are still to be applied.
-So new schemas are parsed and checked here, by the rules of our own registry.
+So new schemas are parsed and checked here, by the rules of quorate's own registry.
 """
 
 from __future__ import annotations
@@ -30,14 +31,15 @@ _READ_ONLY: Final = ("READONLY", "READONLY_OVERRIDE")
 
 
 class SchemaComparison:
-    """Compares the declared schemas with the registry's current subjects, once."""
+    """Compares the schemas that a file of `quorate apply` declares with those now in a schema
+    registry. Each instance is for one comparison."""
 
     def __init__(self, client: RegistryClient, declared: Sequence[DeclaredSchema]) -> None:
         self._client = client
         self._declared = {each.subject: each for each in declared}
         self._versions: dict[str, int | None] = {}
-        """This maps each declared subject to the registry's version number of its declared schema.
-        The value is None while that schema is not registered."""
+        """For each subject in the file of `quorate apply`, this has the version number under which
+        the schema registry holds the file's schema, or None while that schema is not registered."""
         self._texts: dict[str, dict[str, str]] = {}
         """For each subject whose declared schema is not registered yet, this has the texts of all
         schemas that it refers to, directly or indirectly, by reference name."""

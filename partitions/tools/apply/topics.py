@@ -33,7 +33,8 @@ from partitions.tools.errors import AlreadyExists, Failed
 
 POLL_S: Final = 0.1
 LAG_S: Final = 5.0
-"""A broker gets this many seconds to show a change that the controller has already made."""
+"""After the controller has made a change, such as creating a topic, `quorate apply` waits up to
+this many seconds for it to appear in a broker's metadata."""
 
 
 class TopicComparison:
@@ -89,8 +90,9 @@ class TopicComparison:
         return found
 
     def _delay_topic_partitions(self, delay_topic: DeclaredTopic) -> int:
-        """Validate a delay topic, and return its partition count. That follows its target's, so
-        that a key stays in one partition."""
+        """Validate a declared delay topic, and return the partition count to give it. That equals
+        the count of the topic to which it delivers its due records, so that a key stays in one
+        partition."""
         self._require_delay_topics()
         if delay_topic.target not in self._counts:
             raise complete(why_unlisted(self._client, delay_topic.target))

@@ -44,8 +44,9 @@ _OF_RPK: Final = {
     "tls.enabled": "security.protocol",
     "tls.ca": "ssl.ca.location",
 }
-"""These `-X` names of rpk are refused with a pointer to ours. If `brokers` were ignored, the
-command would go to another cluster."""
+"""This maps names that Redpanda's rpk accepts after `-X` to quorate's equivalents. They are
+refused with a hint, rather than ignored: if `brokers` were ignored, a command would go to
+another cluster."""
 _OF_COMMANDS: Final = ("enable.auto.commit", "transactional.id", "enable.partition.eof")
 """Commands ignore these settings in a client's properties file, which may be shared with an
 application.
@@ -58,12 +59,15 @@ _NAME_CHARACTERS_MAX: Final = 80
 
 
 class ClientSettings(NamedTuple):
-    """The client settings from one source: a profile, a file or `-X`."""
+    """The Kafka client settings from one source: a saved profile, a properties file, or the
+    command-line option `-X`."""
 
     origin: str
-    """This names the source of the settings, for messages."""
+    """This names where these client settings come from, such as a file or a saved profile, for use
+    in messages."""
     settings: dict[str, str]
-    """The settings have librdkafka's names, except for Java's `ssl.truststore.password`."""
+    """This maps the names of Kafka client settings to their values. The names are librdkafka's,
+    except for Java's `ssl.truststore.password`."""
     ignored: tuple[str, ...] = ()
 
     def warnings(self) -> list[str]:

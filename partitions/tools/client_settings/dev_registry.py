@@ -24,8 +24,8 @@ def _path() -> Path:
 
 @contextmanager
 def published(url: str) -> Iterator[None]:
-    """Publish the registry's URL to other commands for the duration of the block. Raises
-    OSError."""
+    """Tell other commands, through a file, that the schema registry of `quorate dev` is at `url`,
+    for as long as the body of the `with` statement runs. Raises OSError."""
     path = _path()
     path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
     draft = path.with_name(f".{path.name}.{os.getpid()}")

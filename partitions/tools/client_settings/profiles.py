@@ -17,7 +17,8 @@ from metadata.input.files import InvalidFile
 from partitions.tools.errors import BadReference, Failed, Invalid
 
 NONE: Final = "none"
-"""This name selects no profile at all, so no profile may have it."""
+"""Giving this as the name of a profile (a cluster's saved address and credentials) tells a command
+to use none, so no profile may have this name."""
 _NAME: Final = re.compile(r"\w[\w.@-]{0,63}")
 
 
@@ -54,7 +55,8 @@ def names() -> list[str]:
 
 
 def current() -> str | None:
-    """Return the name of the current profile, or None if there is none."""
+    """Return the name of the profile (a cluster's saved address and credentials) that commands use
+    by default, or None if there is none."""
     path = directory() / "current-profile"
     name = files.read_text(path, files.CLIENT_SETTINGS).strip() if os.path.exists(path) else ""
     return None if name in ("", NONE) else name

@@ -173,7 +173,8 @@ def _apply(name: str, use: Callable[[str], None], value: str) -> None:
 
 
 def _load(name: str, pem: str, load: Callable[[str], None]) -> None:
-    """Pass PEM text to `load` as a private file. Raises Invalid if OpenSSL refuses it."""
+    """Call `load` with a path from which only this user can read `pem`, the value of the TLS
+    setting `name`. Raises Invalid if OpenSSL refuses it."""
     try:
         with secret_file(pem.encode("ascii", "replace")) as path:
             load(path)

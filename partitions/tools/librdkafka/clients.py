@@ -65,7 +65,8 @@ def reach(target: Target) -> None:
 
 
 def check_security(target: Target, address: Address, limit_s: float) -> None:
-    """Fail with advice if the broker rejects the target's TLS or authentication settings."""
+    """Fail with advice if the broker at `address` rejects the user's TLS or authentication
+    settings, which are in `target`."""
     if dict(target.client_settings).get("ssl.curves.list"):
         return  # librdkafka offers all of them, and our client only one
     try:
@@ -80,8 +81,8 @@ def check_security(target: Target, address: Address, limit_s: float) -> None:
 
 
 def settings(target: Target, **more: Any) -> dict[str, Any]:
-    """Build librdkafka's settings. `more` overrides the defaults, and the user's settings override
-    both."""
+    """Build the configuration of a librdkafka client for the cluster `target`. `more` overrides
+    quorate's defaults, and the user's own client settings override both."""
     return {
         "bootstrap.servers": target.servers,
         "client.id": connecting.CLIENT_ID,
@@ -148,9 +149,9 @@ def metadata(
 ) -> ClusterMetadata:
     """Request the brokers and all topics through librdkafka. Raises TimedOut without a response.
 
-    Ctrl-C, or an exception from `check`, ends the wait at once; `client` must not be closed then
-    (see `threads.run_in_background`). `reach` has already connected to an address, so a transport
-    failure here means that the broker does not respond.
+    Ctrl-C, or an exception from the callback `check`, ends the wait at once. `client` must not be
+    closed then, because a background thread still uses it. The cluster is known to accept
+    connections by now, so a transport failure means that the broker does not respond.
     """
     from confluent_kafka import KafkaError as Codes
     from confluent_kafka import KafkaException

@@ -22,8 +22,8 @@ class ProtoFile(NamedTuple):
     path: Path
     text: str
     imports: list[str]
-    """These are the files that it imports, except for the well-known ones that every registry
-    has."""
+    """This lists the files that this .proto file imports, except for Protobuf's well-known ones,
+    which every schema registry has."""
 
 
 def read_tree(root: Path, import_paths: Sequence[Path]) -> list[ProtoFile]:

@@ -53,8 +53,8 @@ class DecodedField(NamedTuple):
 
     @property
     def description(self) -> dict[str, object]:
-        """Return the schema's id or GUID, type and name, as JSON output shows them beside the
-        value."""
+        """Return the id or GUID, format and name of the schema with which this key or value was
+        decoded, for JSON output."""
         named = {"id": self.schema} if isinstance(self.schema, int) else {"guid": str(self.schema)}
         return {**named, "type": self.type, "name": self.name}
 

@@ -44,8 +44,8 @@ class _Port(NamedTuple):
 
 
 async def collect(client: Client) -> Facts:
-    """Collect everything that the security rules evaluate. Raises Failed if a broker does not
-    respond."""
+    """Collect the brokers' settings and certificates, the ACLs and the users, for
+    `quorate security check` to examine. Raises Failed if a broker does not respond."""
     settings = {node: await _settings(client, node) for node in sorted(await client.brokers())}
     certificates = _certificates(settings, step_s(CONNECT_S, client.timeout_s))
     authorizes = any(each.values[AUTHORIZER] for each in settings.values())
@@ -99,7 +99,8 @@ def _allowing(acls: Iterable[Acl]) -> Iterator[AllowingAcl]:
 def _certificates(
     settings: Mapping[int, BrokerSettings], limit_s: float
 ) -> dict[int, dict[str, Certificate]]:
-    """Fetch the certificates of all TLS ports, by broker and listener. Failures become notices."""
+    """Fetch the certificates of all brokers' TLS ports, by broker id and listener name. If one
+    cannot be fetched, it is left out and the user is warned."""
     ports = [port for node, each in settings.items() for port in _secure_ports(node, each)]
     found: dict[int, dict[str, Certificate]] = {node: {} for node in settings}
     with ThreadPoolExecutor(AT_ONCE_MAX) as pool:

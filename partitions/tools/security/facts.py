@@ -26,14 +26,16 @@ class BrokerFacts(NamedTuple):
     """One broker's settings, and the certificates that its ports present."""
 
     settings: BrokerSettings
-    """For a secret, these settings only show whether it is set."""
+    """This is the broker's configuration. For a secret, such as a password, it only shows whether
+    one is set."""
     certificates: Mapping[str, Certificate] = MappingProxyType({})
     """This has the certificate of each TLS listener that accepted a connection, by listener
     name."""
 
 
 class Facts(NamedTuple):
-    """A snapshot of the brokers, ACLs and users that the security rules evaluate."""
+    """A snapshot of a cluster's broker settings, certificates, ACLs and users, which
+    `quorate security check` examines for gaps."""
 
     now: datetime
     brokers: Mapping[int, BrokerFacts]

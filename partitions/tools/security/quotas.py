@@ -33,7 +33,8 @@ FACTORS: Final[Mapping[str, int]] = {
     "Gi": 2**30,
 }
 KINDS: Final = {"user": "user", "client_id": "client-id", "ip": "ip"}
-"""This maps the command's option names to Kafka's entity types."""
+"""This maps the options of `quorate quota` that select a user, a client id or an IP address to
+Kafka's quota entity types."""
 
 
 class QuotaOwner(NamedTuple):
@@ -46,7 +47,8 @@ class QuotaOwner(NamedTuple):
 
 
 class QuotaRow(TypedDict):
-    """One quota in the command's output. The first three fields identify its `QuotaOwner`."""
+    """One client quota, as `quorate quota` prints it. `user`, `client_id` and `ip` identify the
+    entity that it applies to."""
 
     user: str | None
     client_id: str | None

@@ -1,4 +1,5 @@
-"""Finds the security gaps in a cluster's collected facts, with advice for each. It does no I/O."""
+"""Has the rules of `quorate security check`. Each examines a cluster's settings, ACLs, users or
+certificates, and reports security gaps with advice. The module does no I/O."""
 
 from __future__ import annotations
 
@@ -16,7 +17,8 @@ from raftlog.addresses import is_loopback
 from raftlog.engine.network.certificates import EXPIRES_SOON
 
 SHOWN_MAX: Final = 5
-"""A finding lists at most this many names, and counts the rest."""
+"""A message about a security gap lists at most this many names, such as those of weak ciphers, and
+only counts the rest."""
 EVERYBODY: Final = ("User:*", "User:ANONYMOUS")
 HARMLESS: Final = ("describe", "describe-configs")
 """These ACL operations reveal names and settings, but no records."""
@@ -28,21 +30,24 @@ class Finding(NamedTuple):
     problem: str
     advice: str
     brokers: tuple[int, ...] = ()
-    """This has the affected brokers, and is empty if the gap concerns the whole cluster."""
+    """This has the ids of the brokers that have this security gap. It is empty if the gap concerns
+    the whole cluster."""
 
 
 Open = Iterator[tuple[str, str]]
-"""A rule for one broker yields pairs of a problem and its advice."""
+"""A function that examines one broker for a security gap returns this: a (problem, advice) pair of
+texts for each gap that it finds."""
 
 
 def findings(facts: Facts) -> list[Finding]:
-    """Apply all rules, and return the security gaps with the most dangerous first."""
+    """Examine a cluster's settings, certificates, ACLs and users in `facts`, and return its
+    security gaps, the most dangerous first."""
     return [found for rule in RULES for found in rule(facts)]
 
 
 def _each_broker(rule: Callable[[BrokerFacts, datetime], Open]) -> Callable[[Facts], list[Finding]]:
-    """Wrap a rule for one broker so that it checks all. Identical problems merge into one
-    finding."""
+    """Turn `rule`, which finds security gaps of one broker, into a function that examines all
+    brokers. A gap that several brokers share is reported once, with their ids."""
 
     def apply(facts: Facts) -> list[Finding]:
         found: dict[tuple[str, str], list[int]] = {}
@@ -273,4 +278,5 @@ RULES: Final[tuple[Callable[[Facts], Iterable[Finding]], ...]] = (
     _each_broker(_ciphers),
     _iterations,
 )
-"""The rules are ordered by danger, which is the order in which their findings are printed."""
+"""Each of these functions examines a cluster for one kind of security gap. The most dangerous come
+first, because gaps are printed in this order."""

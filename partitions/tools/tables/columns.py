@@ -47,7 +47,8 @@ class Misfit(NamedTuple):
 
 
 class Decoded(NamedTuple):
-    """A batch of decoded keys or values. `array` is null in the rows that `misfits` lists."""
+    """A batch of record keys or values, decoded into an Arrow array. `misfits` says, by row number,
+    why a row could not be decoded; `array` is null there."""
 
     array: pa.Array
     misfits: dict[int, Misfit]
@@ -99,8 +100,8 @@ class Column:
     # --- the sample
 
     def learn(self, values: pa.BinaryArray, headers: list[Any]) -> None:
-        """Widen the column's type so that it holds these sampled values. Damaged ones are
-        skipped."""
+        """Examine some of a topic's keys or values, and widen this column's inferred Arrow type so
+        that it holds them. Damaged ones are skipped."""
         if self._form in _PLAIN:
             self.sampled += len(values) - values.null_count
             return
@@ -122,8 +123,9 @@ class Column:
                 self._observe(version, objects)
 
     def _observe(self, version: SchemaVersion, group: RowGroup) -> int:
-        """Infer the Arrow type of the sampled values in `group`, and widen the type recorded for
-        their schema version to hold it. Returns how many of the values could be decoded."""
+        """Infer the Arrow type of the record keys or values in `group`, which were written with the
+        schema `version`, and widen the type noted for that version to hold it. Return how many of
+        them could be decoded."""
         count = 0
         for rows, found in _attempts(partial(self._type_of, version), group):
             if isinstance(found, str):
@@ -139,7 +141,8 @@ class Column:
     def _groups(
         self, values: pa.BinaryArray, headers: list[Any]
     ) -> list[tuple[SchemaVersion, RowGroup]]:
-        """Group values by schema version. A blank value is left out, like a tombstone."""
+        """Group record keys or values by the version of the schema that they were written with. A
+        value that is empty or only whitespace is left out, like a tombstone."""
         found = []
         for schema, group in by_schema(values, headers, self._field).items():
             if schema is not None:
@@ -204,7 +207,8 @@ class Column:
         return 2 * (counts["framed"] + counts["objects"]) >= self.sampled
 
     def _are_longs(self) -> bool:
-        """Return whether the sampled keys are 8-byte integers that only seem to carry a schema id.
+        """Return whether the record keys that were examined are 8-byte integers that only seem to
+        carry a schema id.
 
         A small integer begins with a zero byte, as Confluent's framing does, and may decode by
         chance.
@@ -245,12 +249,14 @@ class Column:
 
     @property
     def type(self) -> pa.DataType:
-        """Return the Arrow type of the arrays that `decode` produces."""
+        """Return the Arrow type to which this column decodes a topic's keys or values, as users see
+        it."""
         return settled(selected(self.whole_type, self._selection))
 
     @property
     def has_event_types(self) -> bool:
-        """Return whether the sample mixes Avro records or Protobuf messages of several names."""
+        """Return whether the records from which this column's type was inferred mix Avro records or
+        Protobuf messages of several names."""
         return self._layout.has_event_types
 
     @property
@@ -268,19 +274,21 @@ class Column:
 
     @property
     def first_cause(self) -> str | None:
-        """Return the error message for the first sampled value that could not be decoded, or None
-        if all could be."""
+        """Return the error message for the first key or value that could not be decoded while this
+        column's type was being inferred, or None if all could be."""
         return None if self._form in _PLAIN else self._first_cause
 
     @property
     def has_sound_values(self) -> bool:
-        """Return whether at least one value of the sample could be decoded."""
+        """Return whether at least one of the keys or values from which this column's type was
+        inferred could be decoded."""
         return bool(self._observed)
 
     # --- the rows
 
     def decode(self, values: pa.BinaryArray, headers: list[Any], *, keeps_on: bool) -> Decoded:
-        """Decode a batch of keys or values, and report those that do not fit the column.
+        """Decode a batch of record keys or values, and report those that are damaged or do not fit
+        this column's Arrow type.
 
         Without `keeps_on`, decoding stops early, and only the first failing row is sure to be
         reported.
@@ -322,11 +330,11 @@ class Column:
         return self._layout if version in self._observed else self._layout_with(version)
 
     def _step(self, version: SchemaVersion) -> ConversionStep:
-        """Return the step that converts values of one schema version to the column's type, or raise
-        InvalidData.
+        """Return the conversion from values of the schema `version` to this column's Arrow type, or
+        raise InvalidData.
 
-        A version that did not occur in the sampled records is only accepted if taking it into
-        account would not change how the other versions' records are read.
+        A version that was not seen while the column's type was inferred is only accepted if taking
+        it into account would not change how the other versions' records are read.
         """
         if isinstance(version.decoder, RefusingDecoder):
             raise InvalidData(version.decoder.cause)
@@ -408,9 +416,11 @@ def _is_text(values: pa.BinaryArray) -> bool:
 
 
 def _attempts(work: Callable[[pa.Array], Any], group: RowGroup) -> Iterator[tuple[pa.Array, Any]]:
-    """Run `work` on a group of values, and yield row numbers with their result or error text.
+    """Call the decoding function `work` on the record keys or values in `group`. Yield pairs of row
+    numbers and the result or error text for those rows.
 
-    A group that fails is split again and again, until each failure is narrowed down to one row.
+    If `work` fails, the rows are split again and again, until each failure is narrowed down to one
+    row.
     """
     if not (count := len(group.rows)):
         return

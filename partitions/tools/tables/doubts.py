@@ -27,8 +27,8 @@ _NAMES_MAX: Final = 20
 
 
 def warnings(table: TopicTable, usage: ColumnUsage) -> Iterator[str]:
-    """Yield a warning for each kind of column that the query uses and that may surprise the
-    user."""
+    """Yield warnings about the columns of `table` that an SQL query uses and that may surprise the
+    user, such as one that is JSON because its values have several types."""
     topic = table.topic
     if mixed := _tagged(table, usage.selection, TypeTag.MIXED):
         text = _as_text(table.outline, next(iter(mixed)), "$")
@@ -110,7 +110,8 @@ def _as_text(kind: pa.DataType, path: Path, key: str, value: str = "") -> str:
 def _as_double(kind: pa.DataType, path: Path) -> str:
     """Return the SQL that casts the field at `path` to double, to suggest in an error message.
 
-    A list or map is cast as a whole, since any other use of it is rejected.
+    If the field is inside a list or map, that is cast as a whole, since a query that computes with
+    its uncast items would be rejected.
     """
     names = []
     while pa.types.is_struct(kind):

@@ -35,8 +35,8 @@ _REQUIRED: Final = {
     "enable.partition.eof": True,
     "enable.auto.commit": False,
 }
-"""Reading a table depends on these consumer settings, so the user's profile cannot override
-them."""
+"""Reading a topic as a table depends on these consumer settings, so the user's own client settings
+cannot override them."""
 _DEFAULTS: Final = {
     "fetch.queue.backoff.ms": 10,
     "fetch.wait.max.ms": 50,
@@ -70,7 +70,8 @@ class RecordColumns(NamedTuple):
 
 
 class DeletedRange(NamedTuple):
-    """A gap in a table: records from this offset on were deleted before they could be read."""
+    """Reports that a partition's records from `offset` on were deleted before they could be read
+    into a table."""
 
     partition: int
     offset: int
@@ -150,8 +151,8 @@ class _Fetcher:
                 )
 
     def _poll(self) -> tuple[RecordColumns, list[Message]]:
-        """Collect records until a batch is full, a poll is empty, or librdkafka reports an
-        event."""
+        """Poll the consumer until there are enough records for one Arrow batch, a poll is empty, or
+        librdkafka reports an event such as an error. Return the records and the events."""
         columns: list[list[Any]] = [[] for _ in RecordColumns._fields]
         partitions, offsets, timestamps, keys, values, headers = columns
         events: list[Message] = []
@@ -186,10 +187,9 @@ class _Fetcher:
         return records, events
 
     def _headers(self, messages: list[Message]) -> list[Any]:
-        """Return each message's headers, even with names that are not UTF-8.
+        """Return each message's headers, even those with names that are not UTF-8.
 
-        The result is that of `rendering.exact_headers`, without a call of Python code for each
-        record.
+        This avoids calling a Python function for each record, which would be slow.
         """
         found: list[Any] = []
         while len(found) < len(messages):

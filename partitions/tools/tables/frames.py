@@ -22,8 +22,8 @@ class _NestedDtype(pandas.ArrowDtype):  # type: ignore[misc]
 
 
 class _NestedArray(pandas.arrays.ArrowExtensionArray):  # type: ignore[misc]
-    """An array that keeps `_NestedDtype` through filters, joins and copies, which would reset
-    it."""
+    """A pandas array of nested or JSON Arrow values. It keeps a dtype (`_NestedDtype`) that pandas
+    can write to Parquet and read back, which filters, joins and copies would otherwise reset."""
 
     @property
     def dtype(self) -> Any:

@@ -27,15 +27,16 @@ class LatestValueFilter:
         that record has been output, so that no key gets two rows."""
 
     def knows(self, key: bytes | None) -> bool:
-        """Return whether the first pass over the topic (the method `choose`) has seen any record
-        with this key, even a tombstone."""
+        """Return whether `choose`, which scans a topic for each key's latest record, has seen any
+        record with this key, even a tombstone."""
         return key in self._chosen
 
     def choose(self, batches: Iterable[RecordColumns]) -> None:
-        """Make the first pass over the records, and remember each key's latest one: by offset
-        within a partition, and by timestamp across partitions.
+        """Scan the records in `batches`, and remember the position of each key's latest one: by
+        offset within a partition, and by timestamp across partitions.
 
-        Keys whose latest record has already been output by the second pass, `select`, are skipped.
+        The method `select` later outputs the records at those positions. Keys that it has already
+        output are skipped.
         """
         last: dict[int, dict[bytes | None, _Version]] = defaultdict(dict)
         for found in batches:
@@ -51,8 +52,9 @@ class LatestValueFilter:
         self._chosen.update(newest)
 
     def select(self, records: RecordColumns, *, keyless: bool) -> RecordColumns:
-        """Filter a batch down to the records that the first pass (`choose`) found to be the latest
-        of their key, without tombstones. With `keyless`, records that have no key are kept too."""
+        """Filter a batch down to the records that an earlier scan of the topic (the method
+        `choose`) found to be the latest of their key, without tombstones. With `keyless`, records
+        that have no key are kept too."""
         wanted = np.array(records.keys.is_null(), bool) & keyless
         columns = records.keys, records.partitions, records.offsets
         rows = zip(*(each.tolist() for each in columns), strict=True)
@@ -62,8 +64,9 @@ class LatestValueFilter:
         return records.where(wanted)
 
     def missing(self) -> Iterator[DeletedRange]:
-        """Yield the position of each record that the first pass (`choose`) found to be its key's
-        latest value, but that was deleted before the second pass (`select`) could read it."""
+        """Yield the position of each record that a first scan of the topic (`choose`) found to be
+        its key's latest value, but that was deleted before a second scan (`select`) could output
+        it."""
         cause = "the latest value of a key was deleted before it was read"
         for _, partition, offset, has_value in filter(None, self._chosen.values()):
             if has_value:

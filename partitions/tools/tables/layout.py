@@ -93,8 +93,9 @@ class TableLayout:
         return {path for x in self._history.written for path in kept_integers(self.steps[x])}
 
     def changes(self, earlier: TableLayout, selection: Selection) -> bool:
-        """Return whether this layout would decode any record differently from the layout `earlier`,
-        which was made from fewer schema versions. Only the fields in `selection` count."""
+        """Return whether this mapping from schema versions to table columns would decode any record
+        differently from `earlier`, a mapping that was made from fewer schema versions. Only the
+        fields in `selection` count."""
         if selection is None and self.has_event_types != earlier.has_event_types:
             return True
         if selection != {} and self.has_messages_as_json != earlier.has_messages_as_json:

@@ -67,4 +67,5 @@ class UnreadableRecord(Failed):
 
 
 class SampleTooSmall(UnreadableRecord):
-    """A record is valid, but does not fit the columns because the sample had none like it."""
+    """A record is valid, but does not fit the table's columns. Those were inferred from only some
+    of the topic's records, and none of them was like it."""

@@ -98,12 +98,13 @@ class _Table(TopicTable):
 
 
 class _NeedsAllRecords(Exception):
-    """The sample does not show the columns that the query needs, so it restarts with all
-    records."""
+    """An SQL query has to restart with its columns inferred from all of a topic's records, because
+    the few records that were examined first do not show the columns that it needs."""
 
 
 class _NeedsAllColumns(Exception):
-    """The query uses a column that `usage_of` did not detect, so it restarts with all columns."""
+    """An SQL query has to restart with all columns decoded, because it uses a column that the
+    analysis of its text did not detect."""
 
 
 class _Query:
@@ -178,8 +179,8 @@ class _Query:
             raise
 
     def _bind_to_all_columns(self, text: str) -> None:
-        """Bind the query to empty tables with all columns, so that DuckDB's error can suggest a
-        name."""
+        """Have DuckDB resolve the SQL query `text` against empty tables that have all of the
+        topics' columns, so that its error for a misspelled column can suggest the right name."""
         for table in self._tables:
             empty = pa.Table.from_batches([], pa.schema(settled(table.outline)))
             self._database.register(table.topic, empty)

@@ -41,9 +41,9 @@ class _Column:
         self._name, self._change = name, change
 
     def rewritten(self, value: str, kind: Any, depth: int) -> str:
-        """Return an SQL expression that applies this column's rewriting function to every scalar in
-        the expression `value`, descending into lists, maps and structs. If no scalar is changed,
-        `value` itself is returned."""
+        """Return an SQL expression like `value`, of the DuckDB type `kind`, in which the callback
+        `self._change` has rewritten every scalar, including those in lists, maps and structs. If no
+        scalar is changed, `value` itself is returned."""
         item = f"quorate_item_{depth}"
         if kind.id in ("list", "array"):
             new = self.rewritten(item, kind.children[0][1], depth + 1)

@@ -29,12 +29,13 @@ from partitions.tools.target import Target
 
 _FRAME_BYTES: Final = 5
 VERSIONS_MAX: Final = 100
-"""A table also gets columns for the fields of registered schema versions that no sampled record
-uses. At most this many of the subject's newest versions are considered for that."""
+"""A topic's table also gets columns for the fields of schema versions that are registered, but were
+not found in the records examined. At most this many of the subject's newest versions are considered
+for that."""
 
 
 class RowGroup(NamedTuple):
-    """A subset of a batch's keys or values, with their row numbers in the batch."""
+    """Some of the keys or values of a batch of records, with their row numbers in that batch."""
 
     rows: pa.Array
     values: pa.BinaryArray
@@ -117,15 +118,17 @@ class SchemaVersion:
 
 
 class SchemaHistory(NamedTuple):
-    """The schema versions from which a topic's columns are derived, each list newest first.
+    """The schema versions from which a topic's table columns are derived, each list newest first.
 
-    The sample has records of the `written` versions. The `unwritten` ones are only registered.
+    `written` has the versions found in the records that were examined to infer the columns.
+    `unwritten` has those that are only known from the schema registry.
     """
 
     written: list[SchemaVersion]
     unwritten: list[SchemaVersion]
     of_subject: set[SchemaVersion]
-    """These versions belong to the topic's own subject, such as `orders-value`."""
+    """This has the schema versions that are registered under the topic's own subject, such as
+    `orders-value`."""
 
 
 class TopicSchemas:
@@ -149,10 +152,11 @@ class TopicSchemas:
     def versions(
         self, wanted: int | UUID, group: RowGroup
     ) -> Iterator[tuple[SchemaVersion, RowGroup]]:
-        """Yield the decoder for the values of the schema `wanted`; for Protobuf, one for each
-        message.
+        """Look up the schema with the id or GUID `wanted`, and yield its decoder together with the
+        keys or values in `group`. For Protobuf, yield one such pair for each message type that they
+        use.
 
-        Raises Failed if a request to the registry fails.
+        Raises Failed if a request to the schema registry fails.
         """
         try:
             schema = self._lookup.schema(self._topic, self._field, wanted)
@@ -184,7 +188,8 @@ class TopicSchemas:
         return self._subjects[subject]
 
     def history(self, written: Collection[SchemaVersion]) -> SchemaHistory:
-        """Order the sampled schema versions by age, and add the subject's unsampled versions.
+        """Order the schema versions in `written`, which were found in the topic's records, by age.
+        Also list the other versions that are registered under the topic's subject.
 
         A later schema has a higher id, unless it was registered in another subject before. So the
         order of versions in subjects takes precedence over the ids.

@@ -32,7 +32,8 @@ That is repeated at most this many times, because transactions leave gaps too.
 
 
 class TopicSnapshot:
-    """The offset ranges of a topic's committed records at one moment, within the user's bounds."""
+    """Fixes the offset range of committed records to read in each partition of a topic, as of one
+    moment and within the offsets and times that the user has asked for."""
 
     def __init__(
         self,
@@ -89,7 +90,8 @@ class TopicSnapshot:
 
     @property
     def is_sample_whole(self) -> bool:
-        """Return whether the sample that decides the columns includes every record of the table."""
+        """Return whether column types are inferred from all records in this snapshot, rather than
+        from only some."""
         size = self._options.sample
         return not size or sum(map(len, self.ranges.values())) <= size
 
@@ -115,7 +117,8 @@ class TopicSnapshot:
                 yield records
 
     def read(self) -> Iterator[RecordColumns | DeletedRange]:
-        """Yield all records of the table in batches, and the ranges that were deleted meanwhile.
+        """Yield all records in this snapshot's offset ranges in batches, and a `DeletedRange`
+        wherever records were deleted before they could be read.
 
         Raises Failed if the topic was deleted and created again.
         """
@@ -176,8 +179,8 @@ class TopicSnapshot:
         return not any(row["name"] == "cleanup.policy" and row["value"] == "delete" for row in rows)
 
     def _from(self, starts: dict[int, int]) -> dict[int, range]:
-        """Fetch the partitions' current last stable offsets, and return for each partition the
-        offset range from its entry in `starts` up to there."""
+        """Fetch the current last stable offsets of the partitions in `starts`. Return, for each,
+        the offset range from its value in `starts` up to there."""
         partitions = {TopicPartition(self._topic, partition): LATEST for partition in starts}
         ends = run(self._target, positions, partitions, committed=True).required()
         return {partition: range(starts[partition], end) for (_, partition), end in ends.items()}
@@ -189,11 +192,11 @@ class TopicSnapshot:
     def _unknown_key(
         self, latest: LatestValueFilter, partition: int, end: int
     ) -> Iterator[DeletedRange]:
-        """Check that a table of latest values is complete, if the user has given it an end before
-        the partition's `end`.
+        """Check that compaction has not removed a key, when the user reads each key's latest value
+        up to an offset or time before the partition's `end`.
 
-        It yields an error entry for the first record after the user's end whose key did not occur
-        before. Compaction may have removed that key's earlier value, and a newer value is no
+        Yield a `DeletedRange` for the first record past the user's limit whose key did not occur
+        before it. Compaction may have removed that key's earlier value, and a newer value is no
         substitute.
         """
         cause = (
@@ -214,6 +217,7 @@ def _bound(given: Offsets, partition: int, default: int) -> int:
 
 
 def _records(source: Iterator[RecordColumns | DeletedRange]) -> Iterator[RecordColumns]:
-    """Yield the batches of records from `source`, and skip its notices about deleted offset ranges.
-    Those are reported by the read that produces the table's rows."""
+    """Yield the batches of records from `source`, and skip its reports of deleted offset ranges.
+    This is for preliminary reads, such as for inferring column types; the user learns of deletions
+    when the table's rows are read."""
     return (each for each in source if isinstance(each, RecordColumns))

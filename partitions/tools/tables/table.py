@@ -56,11 +56,12 @@ class TopicTable:
         selection: Selection = None,
         for_sql: bool = False,
     ) -> None:
-        """Fix the table's offsets, and read a sample to determine its columns.
+        """Decide which offsets of `topic` this table covers, and read some of the records to infer
+        its columns.
 
-        `on_poll` is called with the number of records after each poll. Columns outside `selection`
-        are neither decoded nor in the schema. `for_sql` chooses names and types that DuckDB takes
-        without loss.
+        `on_poll` is called with the number of records after each poll. Only the columns in
+        `selection` are decoded and appear in the schema; None means all. `for_sql` chooses names
+        and types that DuckDB takes without loss.
         """
         self.topic = topic
         self._keeps_errors = options.errors == "keep"
@@ -135,9 +136,10 @@ class TopicTable:
         return self._snapshot.is_sample_whole
 
     def unreadable(self, *, even_some: bool = False) -> str | None:
-        """Return a message with the cause if no sampled value can be decoded, and otherwise None.
+        """If none of the record values from which this table's columns were inferred could be
+        decoded, return a message with the cause. Otherwise return None.
 
-        With `even_some`, one undecodable value is enough.
+        With `even_some`, one undecodable value is enough for a message.
         """
         cause, has_sound = self._value.first_cause, self._value.has_sound_values
         if cause is None or (has_sound and not even_some):
@@ -146,7 +148,8 @@ class TopicTable:
         return f"{amount} value in the sample of {self.topic} can be read: {cause.rstrip('.')}"
 
     def cautions(self, selection: Selection = None) -> list[str]:
-        """Return a warning for each way in which the selected columns may surprise the user."""
+        """Return warnings about the columns in `selection` (all for None) whose values may surprise
+        the user, such as times that were truncated to microseconds."""
         ways = self._lost_digits, self._hidden_fields, self._kept_integers
         return [sentence for way in ways if (sentence := way(selection))]
 
@@ -165,8 +168,8 @@ class TopicTable:
         return None
 
     def _lost_digits(self, selection: Selection) -> str | None:
-        """Return a warning about selected time fields that are truncated to microseconds, or
-        None."""
+        """Return a warning that names the time columns in `selection` whose values are truncated to
+        microseconds, or None if there are none."""
         found = leaves(selected(self._outline, selection))
         if names := [".".join(path) for path, kind in found if tag_of(kind) is TypeTag.CUT]:
             return (
@@ -176,9 +179,9 @@ class TopicTable:
         return None
 
     def _hidden_fields(self, selection: Selection) -> str | None:
-        """Return a warning if the query uses field columns, but some of the topic's Protobuf
-        messages are only available as JSON in the column `_value`, and so have nulls in those
-        columns. Otherwise return None."""
+        """Return a warning if `selection` has columns that come from message fields, but some of
+        the topic's Protobuf messages are only available as JSON in the column `_value`, and so have
+        nulls in those columns. Otherwise return None."""
         is_used = any(is_selected(selection, x) for x in self._names.values() if x != VALUE)
         if is_used and self._value.has_messages_as_json:
             return (

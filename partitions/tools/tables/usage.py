@@ -106,10 +106,10 @@ class _Tree:
             yield from ((node, tuple(names)) for names in found if names)
 
     def _meanings(self, path: Path) -> list[Path]:
-        """Return the field paths that a dotted name in the query may refer to.
+        """Return the field paths that the dotted name `path` in an SQL query may refer to.
 
-        `a.b` is a field of the column `a`, or a column of the table `a`. A table's name alone is a
-        row.
+        `a.b` is either a field of the column `a`, or a column of the table `a`. A table's name
+        alone means a whole row, which gives an empty path.
         """
         ends = (n for n, name in enumerate(path, 1) if folded(name) in self._table_names)
         return [path, *(path[end:] for end in ends)]

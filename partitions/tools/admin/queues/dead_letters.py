@@ -47,7 +47,8 @@ def topic_of(headers: Headers) -> str:
 
 
 def message_in(dead_letter: Record) -> Record | None:
-    """Return the message as it was sent, or None if the dead letter has no copy of it."""
+    """Rebuild the original record from `dead_letter`, by removing what brokers have added. Return
+    None if the dead letter does not contain the original's key, value or headers."""
     headers = tuple(
         (name.removeprefix(RENAMED), value)
         for name, value in dead_letter.headers

@@ -1,12 +1,14 @@
-"""Stores which dead letters a replay has sent back, in the committed offsets of a consumer group.
+"""Stores which dead letters were sent back to their topics, in the committed offsets of a consumer
+group. One attempt to send them back is called a replay.
 
-Trimming the dead-letter topic cannot record that, because a trim stops at the first dead letter
-that could not be sent. So the metadata of each committed offset holds a journal entry: the unsent
-dead letters, and the batch that is being sent.
+Deleting the oldest records of the dead-letter topic cannot record that, because it has to stop at
+the first dead letter that could not be sent. So the metadata of each committed offset holds a
+journal entry: the unsent dead letters, and the batch that is being sent.
 
-A replay joins the group as a static member, always with the same instance id. A later replay
-therefore takes over at once, and fences the earlier one's commits. A list that is too long for one
-entry is split into pages, and each page is stored in a group of its own, GROUP:PAGE.
+A replay joins the consumer group as a static member, always with the same instance id. A later
+replay therefore takes over at once, and fences the earlier one's commits. A list that is too long
+for one entry is split into parts called pages, and each page is stored in a group of its own,
+GROUP:PAGE.
 """
 
 from __future__ import annotations
@@ -54,9 +56,8 @@ def _denied(topic: str) -> Denied:
 async def _texts(
     client: Client, group: str
 ) -> dict[TopicPartition, offsets.CommittedPosition] | None:
-    """Return those committed offsets of a consumer group that have metadata, which is where a
-    replay of dead letters stores its progress. Return None if the user may not describe the
-    group."""
+    """Return those committed offsets of `group` that have metadata, which records which dead
+    letters were sent back to their topics. Return None if the user may not describe the group."""
     try:
         committed = await offsets.committed(client, group)
     except ClientError as error:
@@ -69,8 +70,9 @@ async def _texts(
 async def _chain(
     client: Client, partition: TopicPartition, text: str, *, exact: bool
 ) -> list[JournalEntry]:
-    """Decode a replay's stored progress in one partition: the entry `text`, and the linked list of
-    older entries (pages) that it refers to. Return them oldest first.
+    """Load the record of which dead letters of `partition` were sent back to their topics. It is a
+    linked list of entries, each stored as the metadata of a committed offset, and `text` is the
+    newest. Return them oldest first.
 
     If an entry is missing or damaged, fail if `exact` is set, and otherwise return the newer
     entries that could be read.
@@ -97,8 +99,9 @@ async def _chain(
 async def unsent_dead_letters(
     client: Client, topic: str, *, exact: bool = False
 ) -> dict[TopicPartition, Unsent]:
-    """Return the offsets in each partition of the dead-letter topic `topic` that have not been sent
-    back, according to the progress that earlier replays have stored.
+    """Return the offsets in each partition of the dead-letter topic `topic` whose records have not
+    been sent back to the topics that they came from, according to the progress stored in a consumer
+    group's offsets.
 
     Dead letters whose progress cannot be read count as unsent. With `exact`, progress that is only
     partly readable is an error.
@@ -125,8 +128,9 @@ class ReplayJournal:
         self._member = offsets.CommittingMember()
 
     async def open(self) -> None:
-        """Join the consumer group whose offsets store the progress of dead-letter replays. All
-        replays use the same static instance id, so this fences the commits of earlier ones."""
+        """Join the consumer group whose committed offsets record which dead letters were sent back.
+        Every process that sends them uses the same static instance id, so this fences the commits
+        of earlier ones."""
         joining = wire.join_group.JoinGroupRequest(
             group_id=self._group,
             session_timeout=SESSION_MS,
@@ -162,9 +166,12 @@ class ReplayJournal:
             await self.clear(partition, page)
 
     async def clear(self, partition: TopicPartition, page: str = "") -> None:
-        """Erase a replay's stored progress for a partition, or with `page` one older part of it, by
-        committing the offset -1 with empty metadata. Brokers let a group expire once all its
-        progress is erased."""
+        """Erase the stored record of which dead letters of `partition` were sent back, by
+        committing the offset -1 with empty metadata. With `page`, erase only the separately stored
+        part of that name.
+
+        Brokers let a consumer group expire once all its offsets are erased in this way.
+        """
         await self._commit(partition, -1, "", page)
 
     async def _commit(
@@ -177,8 +184,8 @@ class ReplayJournal:
         await self._ask(group, request, range(7, 10))
 
     async def close(self) -> None:
-        """Leave the consumer group that stores the replay's progress. Errors are ignored, because
-        the membership also ends with its session timeout."""
+        """Leave the consumer group whose committed offsets record which dead letters were sent
+        back. Errors are ignored, because the membership also ends with its session timeout."""
         member = wire.leave_group.MemberIdentity(
             member_id=self._member.member, group_instance_id=_NAME
         )

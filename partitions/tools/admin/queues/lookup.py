@@ -17,7 +17,8 @@ from partitions.tools.errors import Invalid, NotFound
 from raftlog.time_slices import slices
 
 PREFIX: Final = "dlq."
-"""A new queue's dead-letter topic is named with this prefix and the queue's name."""
+"""When a queue (a topic that a share group reads) is created, its dead-letter topic is named with
+this prefix and the name of the queue's topic."""
 DEAD_LETTER_SETTING: Final = "errors.deadletterqueue.topic.name"
 _SETTINGS_AT_ONCE: Final = 500
 _GROUPS_AT_ONCE: Final = 20
@@ -27,7 +28,8 @@ class ShareQueue(NamedTuple):
     """A queue: a topic, one share group that reads it, and that group's dead-letter topic."""
 
     name: str
-    """This is the topic's name, or TOPIC:GROUP if the topic alone would be ambiguous."""
+    """Users refer to a queue (a topic that a share group reads) by this name: TOPIC, or TOPIC:GROUP
+    if the topic alone would be ambiguous."""
     topic: str
     group: str
     dead_letter_topic: str | None
@@ -55,7 +57,8 @@ async def _setting_sources(client: Client, group: str) -> set[int]:
 
 
 async def hides_settings(client: Client, group: str) -> bool:
-    """Return whether the user lacks DESCRIBE_CONFIGS on the group."""
+    """Return whether the settings of the share group `group` are hidden, because the user lacks the
+    permission DESCRIBE_CONFIGS on it."""
     return not await _setting_sources(client, group)
 
 
@@ -75,7 +78,8 @@ async def topics_read_by(client: Client, group: str) -> set[str]:
 
 
 async def all_queues(client: Client, topics: Collection[str]) -> list[ShareQueue]:
-    """Return the queues whose topics are among the existing `topics`, sorted by topic and group."""
+    """Return a queue for each pair of one of the existing `topics` and a share group that reads it
+    and has a dead-letter topic configured. They are sorted by topic and group."""
     shared = {
         each.group for each in (await list_groups(client))[0] if each.type == GroupProtocol.SHARE
     }
@@ -97,8 +101,8 @@ async def all_queues(client: Client, topics: Collection[str]) -> list[ShareQueue
 
 
 async def find_queue(client: Client, name: str) -> ShareQueue:
-    """Find a queue's topic, share group and dead-letter topic by its name, TOPIC or TOPIC:GROUP.
-    Raises NotFound, or Invalid if the name is ambiguous.
+    """Find the queue (a topic, a share group that reads it, and that group's dead-letter topic)
+    that `name` means: TOPIC or TOPIC:GROUP. Raises NotFound, or Invalid if the name is ambiguous.
 
     For TOPIC alone, the group with the topic's name is chosen if it has settings of its own. Next
     comes the only group that reads the topic and has a dead-letter topic. If there is none, the
@@ -126,8 +130,8 @@ async def find_queue(client: Client, name: str) -> ShareQueue:
 
 
 async def require_queue(client: Client, *names: str) -> set[str]:
-    """Fail unless each of the queues in `names` has a topic of that name. Return the names of all
-    topics that the user may describe."""
+    """Fail with "no such queue" unless each of `names` is an existing topic; a queue is a topic
+    that a share group reads. Return the names of all topics that the user may describe."""
     topics = {topic.name for topic in (await client.metadata()).topics if topic.name}
     for name in names:
         if name not in topics:

@@ -1,8 +1,9 @@
-"""Decides to which partition a replay returns a dead letter, and with which message.
+"""Decides to which partition a dead letter is sent back, and recovers its original message.
 
-Whoever may write to the dead-letter topic can forge its headers. So the topic in the headers is
-accepted only if a group with this dead-letter topic reads it. A user who may not look that up can
-only send dead letters from dlq.X back to the queue X that they have named.
+A dead letter's headers name the topic that it came from, but whoever may write to the dead-letter
+topic can forge them. So that topic is accepted only if it is read by a share group that uses this
+dead-letter topic. A user who may not look that up can only send dead letters from dlq.X back to the
+topic X, by naming X as the queue.
 """
 
 from __future__ import annotations
@@ -30,8 +31,8 @@ class Stays(Exception):
 
 
 class OutOfReach(Stays):
-    """A dead letter cannot be sent back for now: its source topic is hidden, unreadable, read by no
-    group, or refuses the write. A later replay may succeed."""
+    """A dead letter cannot be sent back for now, because the topic that it came from is hidden from
+    the user, unreadable, read by no group, or refuses the write. A later attempt may succeed."""
 
 
 class Return(NamedTuple):
@@ -72,7 +73,8 @@ async def read_page(
 
 
 class Origins:
-    """Validates the destinations of one topic's dead letters, and finds their original messages."""
+    """Works out, for each record of one dead-letter topic, the original message and the partition
+    that it came from, and validates that it may be sent back there."""
 
     def __init__(self, client: Client, topic: str) -> None:
         self._client = client
@@ -83,8 +85,8 @@ class Origins:
         self._unreadable: dict[TopicPartition, str] = {}
 
     async def look_up(self, queue: ShareQueue) -> None:
-        """Find the topics to which dead letters may be sent back. A topic qualifies if it is read
-        by a share group that uses this dead-letter topic.
+        """Find the topics to which dead letters may be sent back: those that are read by a share
+        group which uses the same dead-letter topic as `queue`.
 
         The share group of `queue` is considered even if no broker lists it now.
         """
@@ -101,8 +103,8 @@ class Origins:
         self._read.discard(self._topic)
 
     async def of(self, dead_letter: Record | None) -> Return:
-        """Return a dead letter's message and destination, or raise Stays if it cannot be sent
-        back."""
+        """Return a dead letter's original message, and the partition to send it back to. Raise
+        Stays if it cannot be sent back, and must remain in the dead-letter topic."""
         if dead_letter is None:
             raise Stays("the dead letter cannot be decoded")
         topic, about = (

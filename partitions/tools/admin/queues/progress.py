@@ -1,5 +1,6 @@
-"""Measures a queue's progress. Transaction markers and compaction leave gaps between offsets, so
-messages are counted by reading batch headers instead of subtracting offsets."""
+"""Measures how far a share group has got through a topic. Transaction markers and compaction leave
+gaps between offsets, so messages are counted by reading batch headers instead of subtracting
+offsets."""
 
 from __future__ import annotations
 
@@ -27,7 +28,8 @@ ASKED_AT_ONCE = 50
 
 
 class Offsets(NamedTuple):
-    """The log's bounds and the share group's position in one partition of a queue."""
+    """One partition's log start offset and end offset, with a share group's start offset and lag in
+    it."""
 
     first: int
     start: int
@@ -36,13 +38,14 @@ class Offsets(NamedTuple):
     lag: int
     """This counts the offsets that the share group has not finished, as Kafka's lag does."""
     passed: int = 0
-    """This counts the offsets between the share group's position and the log start offset, if the
-    log was deleted beyond that position. Otherwise it is 0."""
+    """If records were deleted from the log before the share group reached them, this counts the
+    offsets from the group's stored start offset up to the log start offset. Otherwise it is 0."""
 
 
 async def offsets(client: Client, queue: ShareQueue) -> dict[TopicPartition, Offsets]:
-    """Return the offsets of each partition of a queue. A group that has read nothing is taken to
-    start at the log's first offset."""
+    """Return the log start offset, the end offset and the share group's start offset for each
+    partition of the topic of `queue`. A share group that has read nothing is taken to be at the log
+    start offset."""
     partitions = await existing(client, [PartitionSelection(queue.topic, ())])
     firsts = (await positions(client, dict.fromkeys(partitions, EARLIEST))).required()
     known = await progress.positions(client, queue.group, GroupProtocol.SHARE)
@@ -59,7 +62,8 @@ async def offsets(client: Client, queue: ShareQueue) -> dict[TopicPartition, Off
 
 
 class Backlog(NamedTuple):
-    """The unfinished offsets of one partition of a queue, as its leader counts them."""
+    """Counts the offsets that a share group has not finished in one partition, as the partition's
+    leader reports them."""
 
     open: int
     """This counts the offsets that are still in the log, and that the share group has not finished.

@@ -1,7 +1,8 @@
-"""Sends dead letters back to their topics, each once, even if the replay is killed and run again.
+"""Sends dead letters back to their topics, each once, even if the process is killed and run again.
 
-A replay joins the journal's group (`journal`), which fences earlier replays, and only then reads
-the journal. For each partition of the dead-letter topic it then takes three steps:
+One attempt to send them is called a replay. It records its progress in a journal: the metadata of a
+consumer group's committed offsets. A replay joins that group, which fences earlier replays,
+and only then reads the journal. It takes three steps for each partition of the dead-letter topic:
 
 1. `_resume` settles the batch that was in flight when an earlier replay died.
 2. `_go_through` sends the remaining dead letters, one batch at a time. Before each batch it commits
@@ -68,7 +69,8 @@ _ABOUT_RECORDS: Final = (
     ErrorCode.MESSAGE_TOO_LARGE,
     ErrorCode.RECORD_LIST_TOO_LARGE,
 )
-"""These errors may be caused by a single record, so a refused batch is split and tried again."""
+"""A Produce request may fail with these errors because of a single record, so a batch of dead
+letters that gets one is split and tried again."""
 _ABOUT_ACCESS: Final = (ErrorCode.TOPIC_AUTHORIZATION_FAILED, ErrorCode.POLICY_VIOLATION)
 """A Produce request fails with these errors while the user may not write to the topic. They do not
 show whether an earlier attempt to produce the same batch has succeeded."""
@@ -85,8 +87,8 @@ class Stayed(NamedTuple):
 
 @dataclass
 class ReplayOutcome:
-    """The counts of dead letters that a replay has sent and left behind so far, with the
-    reasons."""
+    """Counts the dead letters that have so far been sent back to the topics that they came from,
+    and those that could not be, with the reasons."""
 
     destinations: Counter[str] = field(default_factory=Counter)
     bytes: int = 0
@@ -95,11 +97,12 @@ class ReplayOutcome:
     """This lists the first NAMED_MAX dead letters that could not be sent back, each with the
     reason."""
     not_deleted: str = ""
-    """If the dead letters that were sent back could not be deleted from the dead-letter topic, this
-    says why. They are not sent again, because the replay's stored progress marks them as sent."""
+    """If the dead letters that were sent back to their topics could not be deleted from the
+    dead-letter topic, this says why. They will not be sent again, because they are durably recorded
+    as sent."""
     missing_permission: str = ""
-    """This names the permission that the user lacks for storing the replay's progress in a consumer
-    group's offsets (the journal). It is empty if the user has that permission."""
+    """Which dead letters were sent back is recorded in a consumer group's committed offsets. If the
+    user lacks a permission for that, this names it. Otherwise it is empty."""
     is_complete: bool = True
 
     def sentences(self, named: int = NAMED_MAX, *, dry_run: bool = False) -> Iterator[str]:
@@ -122,7 +125,8 @@ class ReplayOutcome:
 
 
 def require_dead_letter_topic(queue: ShareQueue) -> str:
-    """Return the queue's topic of dead letters, or fail."""
+    """Return the name of the dead-letter topic of `queue`. Raise NotFound if it has none that the
+    user may describe."""
     if queue.dead_letter_topic is None:
         raise NotFound(f"{queue.name} has no topic for dead letters, or it is hidden from you")
     return queue.dead_letter_topic
@@ -155,13 +159,15 @@ class Replay:
         self._producer_id: int | None = None
         self._sequences = Counter[TopicPartition]()
         self._closed: dict[TopicPartition, ClientError] = {}
-        """This has the destination partitions that have refused a batch for a reason unrelated to
-        its records, each with its error. This replay produces nothing more to them."""
+        """This maps each partition that has refused a batch of returned dead letters, for a reason
+        unrelated to its records, to the error. No more dead letters are produced to those
+        partitions."""
         self.outcome = ReplayOutcome()
 
     async def run(self) -> ReplayOutcome:
-        """Send the dead letters back, and return the outcome. Dead letters that arrive meanwhile
-        are left for the next replay."""
+        """Send the records of the dead-letter topic back to the topics that they came from, and
+        return how many were sent and how many remain. Dead letters that arrive meanwhile are left
+        for the next time."""
         if (target := await final_topic(self._client, self._topic)) != self._topic:
             raise Failed(
                 f"{self._topic} is a delay topic: its dead letters go to {target} by themselves"
@@ -194,12 +200,12 @@ class Replay:
             self._journal, self.outcome.missing_permission = None, journal_permission(self._topic)
 
     async def _resume(self, source: TopicPartition, unsent: Unsent) -> None:
-        """Produce again the batches of dead letters that were in flight when earlier replays
-        crashed. Brokers drop those that had already arrived as duplicates.
+        """Produce again the batches of dead letters that were in flight when earlier attempts to
+        send them back crashed. Brokers drop those that had already arrived as duplicates.
 
         If a batch's destination is unavailable or denies access, the batch is postponed. It remains
-        in the stored progress (the journal), and its dead letters are skipped until a later replay
-        can tell whether it has arrived.
+        recorded as in flight, and its dead letters are skipped until a later attempt can tell
+        whether it has arrived.
         """
         postponed: list[Intent] = []
         for intent in filter(None, [*unsent.postponed, unsent.intent]):
@@ -250,8 +256,8 @@ class Replay:
     async def _left_of(
         self, source: TopicPartition, unsent: Unsent, intent: Intent
     ) -> list[Return]:
-        """Rebuild the batch that an interrupted replay was producing, from the offsets of the dead
-        letters in `intent`.
+        """Rebuild a batch of dead letters that was being sent back to its topic when the sender was
+        interrupted. `intent` has their offsets in the dead-letter partition `source`.
 
         The batch may be shorter now, because deletion and compaction may have removed dead letters
         or their original messages.
@@ -379,11 +385,12 @@ class Replay:
     async def _produce(
         self, batch: list[Return], intent: Intent, codec: Codec = Codec.NONE
     ) -> ClientError | None:
-        """Produce a batch with the producer id and sequence number in `intent`. Return None on
-        success, or the error if the broker has definitely refused the batch.
+        """Produce a batch of dead letters back to its topic, with the producer id and sequence
+        number in `intent`. Return None on success, or the error if the broker has definitely
+        refused the batch.
 
-        If the outcome is unknown, the error is raised instead. The stored `intent` then remains,
-        and the next replay of the dead letters repeats the batch.
+        If the outcome is unknown, the error is raised instead. `intent` then remains stored, so
+        that the next attempt to send the dead letters back repeats the batch.
         """
         data = build_batch(
             [each.message for each in batch],
@@ -438,8 +445,9 @@ class Replay:
 
 
 def _leading(batch: list[Return], unsent: Unsent) -> list[Return]:
-    """Return the longest prefix of `batch` that can be sent in offset order: no unsent dead letter
-    outside the prefix may have a lower offset than one inside it."""
+    """Return the longest prefix of `batch`, a list of dead letters to send back to their topics,
+    that keeps strict offset order: no unsent dead letter outside the prefix may have a lower offset
+    than one inside it."""
     at = 0
     for count, each in enumerate(batch):
         if each.dead_letter != unsent.first_from(at):
@@ -453,8 +461,9 @@ def _size(message: Record) -> int:
 
 
 def _batches(returns: list[Return], *, in_order: bool) -> Iterator[list[Return]]:
-    """Group messages into batches by destination, keeping their order within each destination. With
-    `in_order`, keep the order across all destinations too."""
+    """Group the dead letters that are to be sent back into one or more batches for each destination
+    partition, keeping their order within it. With `in_order`, keep the order across all partitions
+    too."""
     waiting: dict[TopicPartition, list[Return]] = {}
     sizes = Counter[TopicPartition]()
     for each in returns:

@@ -15,7 +15,8 @@ OPTIONS: Final = {
     "backoff_factor": "share.redelivery.backoff.factor",
     "backoff_max": "share.redelivery.backoff.max.ms",
 }
-"""This maps the short names of a queue's options to the share group's settings."""
+"""This maps the short option names with which users configure a queue (a topic that a share group
+reads) to the names of that share group's settings."""
 OF_DEAD_LETTERS: Final = {
     "errors.deadletterqueue.group.enable": "true",
     "retention.ms": "-1",
@@ -26,8 +27,8 @@ operator sends them back or deletes them."""
 
 
 def of_workers(queue: str) -> dict[str, str]:
-    """Return the settings for the share group that reads a new queue, such as its dead-letter topic
-    and delivery limit. They override the brokers' defaults."""
+    """Return the settings for the share group that is to read the new topic `queue`, such as its
+    dead-letter topic and delivery limit. They override the brokers' defaults."""
     return {
         "errors.deadletterqueue.copy.record.enable": "true",
         DEAD_LETTER_SETTING: PREFIX + queue,

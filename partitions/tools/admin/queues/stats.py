@@ -16,15 +16,16 @@ from partitions.tools.admin.queues.progress import RecordCounter, backlogs, offs
 
 
 class QueueLimit(TypedDict):
-    """Names a partition whose leader gives the queue's share group no further records, and the
-    limit that was reached."""
+    """Names a partition whose leader gives a share group no further records because a limit is
+    reached, and describes that limit."""
 
     partition: int
     reason: str
 
 
 class QueueStats(TypedDict):
-    """A queue in `queue list`. Numbers count messages, and are None if they are unknown."""
+    """One row of `quorate queue list`: the state of a queue, that is, of a topic and a share group
+    that reads it. Numbers count messages, and are None if they are unknown."""
 
     queue: str
     open: int
@@ -32,8 +33,8 @@ class QueueStats(TypedDict):
     done: int
     expired: int
     dead: int | None
-    """This counts the queue's dead letters that have not been sent back, or is None if the queue
-    has no dead-letter topic."""
+    """This counts the records in the share group's dead-letter topic that have not been sent back
+    to their topics. It is None if the group has no dead-letter topic."""
     workers: int
     backoff: int | None
     delayed: int

@@ -1,7 +1,9 @@
-"""Tracks which dead letters a replay has not sent back yet, and encodes that as journal entries.
+"""Tracks which dead letters have not yet been sent back to the topics that they came from, and
+encodes that progress as journal entries: texts that are stored as the metadata of committed
+offsets.
 
 The unsent offsets are a sorted list of bounds: [3, 5, 9] means the offsets 3 and 4, and all from 9
-on. The list always has an odd length, because the last span is open.
+on. The list always has an odd length, because the last range has no end.
 
 An entry has a limited length. What does not fit goes to a chain of pages: immutable entries that
 are named by a hash of their content. A dead letter was sent if any entry of the chain says so.
@@ -20,14 +22,16 @@ from typing import Final, NamedTuple
 import msgspec
 
 ENTRY_CHARACTERS_MAX: Final = 4096
-"""The progress of a dead-letter replay is stored as the metadata of committed offsets. One such
-text has at most this many characters, the default of `offset.metadata.max.bytes`."""
+"""Which dead letters were sent back to their topics is stored as text in the metadata of committed
+offsets. One text has at most this many characters, the default of `offset.metadata.max.bytes`."""
 ENTRY_BOUNDS_MAX: Final = 8000
-"""One stored entry of a replay's progress lists at most this many starts and ends of offset ranges.
-An entry is encoded for every produced batch, so it must be small even before compression."""
+"""Which dead letters are not sent back yet is stored as offset ranges, in the metadata of a
+committed offset. One such text lists at most this many starts and ends of ranges. It is encoded for
+every produced batch, so it must be small even before compression."""
 POSTPONED_MAX: Final = 4
-"""A replay of dead letters may postpone at most this many batches per partition, because it cannot
-tell yet whether they were written. That many always fit into one stored progress entry."""
+"""When dead letters are sent back to their topics, at most this many batches per partition may be
+postponed because it is not yet known whether they were written. That many can always be recorded in
+the metadata of one committed offset."""
 
 
 class Intent(NamedTuple):
@@ -54,12 +58,13 @@ class JournalEntry(NamedTuple):
     intent: Intent | None = None
     previous_page: str = ""
     postponed: tuple[Intent, ...] = ()
-    """These batches may or may not have been written, because the replays that were producing them
-    crashed. Their destination topics have been unavailable or have denied access since."""
+    """This lists batches of dead letters that may or may not have been written back to their
+    topics, because the processes that were producing them crashed. Those topics have been
+    unavailable or have denied access since."""
 
     def encode(self) -> str | None:
-        """Encode this entry as text for the metadata of a committed offset. Return None if it is
-        too large for that."""
+        """Encode this record of which dead letters were sent back as text, for the metadata of a
+        committed offset. Return None if it is too large for that."""
         if len(self.bounds) > ENTRY_BOUNDS_MAX:
             return None
         steps = [after - before for before, after in pairwise([0, *self.bounds])]
@@ -69,7 +74,8 @@ class JournalEntry(NamedTuple):
 
 
 def decode_entry(text: str) -> JournalEntry | None:
-    """Decode a journal entry, or return None if the text is not one."""
+    """Decode the metadata of a committed offset that records which dead letters were sent back to
+    their topics. Return None if `text` is not in that format."""
     try:
         entry = msgspec.msgpack.decode(zlib.decompress(b85decode(text)), type=JournalEntry)
     except (ValueError, zlib.error, msgspec.DecodeError):
@@ -80,11 +86,12 @@ def decode_entry(text: str) -> JournalEntry | None:
 
 
 def page_name(text: str) -> str:
-    """Return a hash of `text`, which names a page: an immutable part of a replay's stored progress
-    that did not fit into one committed offset's metadata.
+    """Return a hash of `text` to serve as its name. `text` is a page: an immutable part of the
+    record of which dead letters were sent back, stored separately because one committed offset's
+    metadata is too small.
 
-    A replay that a later one has fenced can still write pages. As pages are named by their content,
-    it cannot overwrite the later replay's page with other content.
+    A process that a later one has fenced can still write pages. As pages are named by their
+    content, it cannot overwrite the later one's page with other content.
     """
     return sha256(text.encode()).hexdigest()[:16]
 
@@ -94,9 +101,9 @@ class Unsent:
     topics that their records came from."""
 
     def __init__(self, first: int, end: int, entries: Sequence[JournalEntry] = ()) -> None:
-        """Rebuild the set of unsent dead letters from `entries`, the stored progress of earlier
-        replays, oldest first. The partition now has the offsets from `first` up to `end`,
-        exclusive."""
+        """Work out which offsets of a dead-letter partition have not been sent back to their
+        topics. `entries` is the progress that earlier attempts have stored, oldest first. The
+        partition now has the offsets from `first` up to `end`, exclusive."""
         if any(entry.bounds[-1] > end for entry in entries):
             entries = ()  # The log was cut or replaced, so its offsets mean other dead letters.
         self.end = end
@@ -108,9 +115,9 @@ class Unsent:
             for sent in zip([0, *entry.bounds[1::2]], entry.bounds[::2], strict=True):
                 _cut_out(self.bounds, *sent)
         self._recent = list(entries[-1].bounds) if entries else [0]
-        """These are starts and ends of unsent offset ranges, as in `bounds`, for the newest stored
-        entry. They leave out the progress that is already stored in older, immutable entries
-        (pages)."""
+        """Progress in sending dead letters back is stored as a chain of texts, of which only the
+        newest changes. This lists the alternating starts and ends of the unsent offset ranges for
+        that newest text. It leaves out the progress that the older texts already record."""
         self.remove(0, first)
 
     def __contains__(self, offset: int) -> bool:
@@ -126,8 +133,9 @@ class Unsent:
     def reach(self) -> int:
         """Return the offset after the last dead letter that is recorded as sent back or in flight.
 
-        A replay stores its progress with this as the committed offset. Brokers lower that offset if
-        a forced recovery or a restore truncates the partition, which `surviving` detects.
+        This offset is committed, with the list of unsent dead letters as its metadata. Brokers
+        lower a committed offset if a forced recovery or a restore truncates the partition, so a
+        lower value later reveals the truncation.
         """
         return max(
             [self.bounds[-1], *[at + 1 for each in self.intents for at in each.dead_letters]]
@@ -150,11 +158,12 @@ class Unsent:
             _cut_out(self._recent, first, end)
 
     def take_entries(self) -> list[str]:
-        """Encode the replay's progress as texts to store in the metadata of committed offsets.
+        """Encode which dead letters are unsent or in flight, as texts to store in the metadata of
+        committed offsets.
 
-        The last text is the newest entry. If the progress does not fit into it, the texts before it
-        are new pages: immutable entries with the older part. `pages` is updated to the names of all
-        pages that the newest entry depends on.
+        Usually there is one text. If that would be too long, the older offset ranges go into
+        immutable texts (pages), which come first in the result. `self.pages` is updated to the
+        names of all pages that the last text depends on.
         """
         if whole := JournalEntry(self.bounds, self.intent, postponed=self.postponed).encode():
             self.pages, self._recent = [], list(self.bounds)
@@ -180,11 +189,11 @@ class Unsent:
 
 
 def surviving(entries: Sequence[JournalEntry], committed: int) -> Sequence[JournalEntry]:
-    """Return the part of a replay's stored progress, `entries`, that is still valid if the
-    dead-letter partition has been truncated.
+    """Return the part of `entries`, the stored record of which dead letters were sent back, that is
+    still valid if the dead-letter partition has been truncated.
 
     A forced recovery or a restore can remove the end of a log, whose offsets are then reused.
-    Brokers then lower the `committed` offset that was stored with the entries. From that offset on
+    Brokers then lower the `committed` offset that was stored with `entries`. From that offset on
     the partition holds other dead letters, which must count as unsent.
     """
     whole = Unsent(0, max([entry.bounds[-1] for entry in entries], default=0), entries)

@@ -31,7 +31,8 @@ _FREE_MIN, _WAL_SEGMENT = "log.dirs.free.bytes.min", "wal.part.bytes"
 
 
 class Situation(NamedTuple):
-    """The input of the balancer: the brokers, and each partition's replicas, size and traffic."""
+    """The input for planning a balanced placement of replicas: the brokers, and each partition's
+    replicas, size and traffic."""
 
     members: tuple[BalancedBroker, ...]
     partitions: Mapping[TopicAndPartition, Load]
@@ -43,7 +44,8 @@ class Seen(NamedTuple):
     is_draining: bool
     sizes: Mapping[TopicAndPartition, int]
     available_bytes: int | None = None
-    """This is the free space above the broker's minimum, or None if it does not report that."""
+    """This is how much free disk space the broker has beyond the reserve that it needs in order to
+    accept writes, or None if it does not report its free space."""
 
 
 def situation(
@@ -117,7 +119,8 @@ async def require_space(
 
 
 def _available_bytes(there: ClusterLayout, seen: Mapping[int, Seen]) -> dict[int, int]:
-    """Return each broker's free bytes after the running moves have ended, where they are known."""
+    """Predict each broker's free disk space, in bytes, once the running reassignments have copied
+    their replicas to it. Brokers that do not report their free space are left out."""
     available = {
         node: each.available_bytes
         for node, each in seen.items()
@@ -148,7 +151,8 @@ def _members(there: ClusterLayout, seen: Mapping[int, Seen]) -> Iterator[Balance
 
 
 async def ask_all(client: Client) -> dict[int, Seen]:
-    """Query all brokers for their replicas' sizes and free space, leaving out those that fail."""
+    """Query all brokers for their replicas' sizes and free disk space, by broker id. Brokers whose
+    query fails are left out."""
     addresses = await brokers(client)
 
     async def ask(single: Client, address: Address) -> Seen:
@@ -175,7 +179,8 @@ def _sizes(seen: Mapping[int, Seen]) -> dict[TopicAndPartition, int]:
 
 
 class BrokerChange(TypedDict):
-    """A broker's replicas, bytes, leaders and traffic, before and after a plan is carried out."""
+    """One broker's load (replicas, bytes, leaderships and traffic) before and after the
+    reassignments that are planned to balance the cluster."""
 
     id: int
     before: dict[str, int]
@@ -183,7 +188,8 @@ class BrokerChange(TypedDict):
 
 
 class PlannedMoveRow(TypedDict):
-    """A partition's replicas, before and after a plan is carried out."""
+    """One partition's replicas before and after a reassignment that is planned to balance the
+    cluster."""
 
     topic: str
     partition: int
@@ -192,7 +198,8 @@ class PlannedMoveRow(TypedDict):
 
 
 class BalanceSummary(TypedDict):
-    """A balancing plan, as `quorate cluster balance` prints it in JSON."""
+    """The reassignments that are planned to balance the cluster, as `quorate cluster balance`
+    prints them in JSON."""
 
     partitions_to_change: int
     replicas_to_copy: int
@@ -209,7 +216,8 @@ class Plan(NamedTuple):
     changes: Mapping[TopicAndPartition, tuple[int, ...]]
 
     def document(self) -> BalanceSummary:
-        """Summarize the plan's changes in total, by broker, and by partition."""
+        """Summarize the reassignments that are planned to balance the cluster, for JSON output: in
+        total, by broker, and by partition."""
         present = {
             partition: load.replicas for partition, load in self.situation.partitions.items()
         }

@@ -28,7 +28,8 @@ class ReassignmentFile(TypedDict):
 
 
 def to_document(plan: Mapping[TopicAndPartition, Sequence[int]]) -> ReassignmentFile:
-    """Convert a plan to the JSON document that `read_plan` and Kafka's tool read."""
+    """Convert `plan`, the new brokers of each partition, to the JSON format of
+    `kafka-reassign-partitions`."""
     partitions: list[ReassignmentEntry] = [
         {"topic": topic, "partition": number, "replicas": [*ids], "log_dirs": ["any"] * len(ids)}
         for (topic, number), ids in sorted(plan.items())

@@ -1,4 +1,5 @@
-"""Reads the partitions' present layout, starts reassignments, and waits for them to finish."""
+"""Reads which brokers hold each partition's replicas, starts reassignments, and waits for them to
+finish."""
 
 from __future__ import annotations
 
@@ -24,7 +25,8 @@ REPLICAS = "replicas"
 """In the controller's list of long-running operations, this is the `kind` of an entry that changes
 the replicas of one partition."""
 RATE_S = 1.0
-"""Replica sizes are sampled this many seconds apart to compute the rate of a move."""
+"""Replica sizes are measured twice, this many seconds apart, to compute how fast a partition
+reassignment copies data."""
 PER_REQUEST_MAX = 1_000
 
 
@@ -38,11 +40,13 @@ class PlacementBroker(NamedTuple):
 
 
 class ClusterLayout(NamedTuple):
-    """The cluster's brokers, and each partition's replicas once the running moves have ended."""
+    """The cluster's brokers, and which of them hold each partition's replicas once the running
+    reassignments have finished."""
 
     nodes: Mapping[int, PlacementBroker]
     replicas: Mapping[TopicAndPartition, tuple[int, ...]]
-    """This has the target brokers of each partition, with the preferred leader first."""
+    """This maps each partition to the brokers that will hold its replicas once any running
+    reassignment has finished, with the preferred leader first."""
     leaving: Mapping[TopicAndPartition, frozenset[int]] = MappingProxyType({})
     """This has the brokers that each moving partition is leaving."""
     arriving: Mapping[TopicAndPartition, frozenset[int]] = MappingProxyType({})
@@ -117,8 +121,8 @@ async def layout(client: Client) -> ClusterLayout:
 
 
 async def layout_with(client: Client, broker: int) -> ClusterLayout:
-    """Return the cluster's layout. Fail if `broker` is not registered, or if topics are hidden from
-    the user."""
+    """Return the cluster's brokers and each partition's replicas. Fail if `broker` is not
+    registered, or if there are topics that the user may not describe."""
     found = await layout(client)
     if broker not in found.nodes:
         raise no_broker(broker, found.nodes)
@@ -159,8 +163,9 @@ def replacing(
 
 
 async def reassign(client: Client, plan: Mapping[TopicAndPartition, Sequence[int] | None]) -> None:
-    """Start moving partitions to the planned brokers, and raise the first error. None cancels a
-    partition's move, if it has one."""
+    """Start reassigning each partition in `plan` to the brokers that it maps to. None instead of
+    brokers cancels the partition's running reassignment, if any. The first refusal is raised as
+    ClientError."""
     partitions = sorted(plan)
     for start in range(0, len(partitions), PER_REQUEST_MAX):
         some = {TopicPartition(*p): plan[p] for p in partitions[start : start + PER_REQUEST_MAX]}
@@ -177,9 +182,11 @@ async def reassign(client: Client, plan: Mapping[TopicAndPartition, Sequence[int
 async def wait(
     client: Client, partitions: set[TopicAndPartition], wait_s: float, *, unless_stuck: bool = False
 ) -> set[TopicAndPartition]:
-    """Wait up to `wait_s` for the partitions to move, and return those that have not.
+    """Wait up to `wait_s` for the reassignments of `partitions`, and return those that have not
+    finished.
 
-    Progress goes to `notices`. With `unless_stuck`, moves that report a problem are not waited for.
+    The user is shown their progress. With `unless_stuck`, reassignments for which the controller
+    reports a problem are not waited for.
     """
     due, notes = client.network.now_s() + wait_s, ProgressNotes(client, partitions)
     while True:
@@ -210,7 +217,8 @@ async def elect_preferred(client: Client) -> None:
 async def adding(
     client: Client, partitions: set[TopicAndPartition]
 ) -> dict[TopicAndPartition, Sequence[int]]:
-    """Return the brokers that are being added to each of the `partitions` that is moving."""
+    """Return, for each of the `partitions` that is being reassigned, the brokers that are getting a
+    new replica of it."""
     moving = await topics.reassignments(client)
     return {
         partition: part.adding_replicas
@@ -222,8 +230,11 @@ async def adding(
 async def list_moving(
     client: Client, partitions: set[TopicAndPartition], *, with_waiting: bool = False
 ) -> list[MovingRow]:
-    """Return the progress of the `partitions` that are moving. Measuring the rate takes a second.
-    With `with_waiting`, the other partitions get a row too."""
+    """Return the progress of those `partitions` that are being reassigned, as rows to print.
+    Measuring how fast they are copied takes a second.
+
+    With `with_waiting`, the `partitions` without a running reassignment get a row too.
+    """
     moving: dict[
         TopicAndPartition, wire.list_partition_reassignments.OngoingPartitionReassignment
     ] = {
@@ -261,7 +272,8 @@ async def list_moving(
 
 
 async def replicas_on(client: Client, broker: int) -> dict[TopicAndPartition, bool]:
-    """Return whether each replica on a broker is offline. Fail if the broker does not respond."""
+    """Map each partition that has a replica on `broker` to whether that replica is offline. Fail if
+    the broker does not respond."""
     address = (await brokers(client))[broker]
     with doing(f"broker {broker}", takes="this broker"):
         answer = await log_dirs.ask(client, address)

@@ -41,8 +41,9 @@ _ENDS = {
     SPACE: "its row ends when its disk has space again",
     MOVE: "`quorate topic reassign TOPIC --cancel` ends its move",
 }
-"""`quorate cluster operations list` also shows these kinds of entries, which cannot be cancelled as
-operations. A user who tries gets the text here, which says how the entry goes away."""
+"""`quorate cluster operations list` also shows some things that cannot be cancelled, such as a
+broker's reservation for stopping. This maps each of those kinds to a text for a user who tries,
+which says how it ends instead."""
 
 
 class Outcome(NamedTuple):
@@ -89,7 +90,8 @@ async def rows(client: Client) -> list[PendingOperationRow]:
 async def cancel(
     client: Client, subject: int | TopicAndPartition, *, dry_run: bool
 ) -> list[PendingOperationRow]:
-    """Cancel the pending operations for a broker or a partition, and return their rows."""
+    """Cancel the controller's long-running operations, such as a decommissioning, for `subject`: a
+    broker id or a partition. Return them as rows to print, or raise NotFound if there are none."""
     own = [x for x in await rows(client) if subject in (x["broker"], (x["topic"], x["partition"]))]
     found = [
         row for row in own if row["kind"] in (DECOMMISSION, REPLACE, RE_REPLICATE, moving.REPLICAS)

@@ -19,14 +19,16 @@ from partitions.tools.target import step_s
 
 ASK_S = 5.0
 PROGRESS_S = 5.0
-"""While a command waits, it samples the replicas' sizes at this interval, in seconds."""
+"""While a command waits for partition reassignments, it measures the replicas' sizes at this
+interval, in seconds."""
 
 Sizes = Mapping[int, Mapping[TopicAndPartition, int]]
 """This maps each broker's id to the size in bytes of each of its replicas."""
 
 
 class MoveSample(NamedTuple):
-    """The bytes that the new replicas of moving partitions have and lack, at one moment."""
+    """One measurement of running partition reassignments: how many bytes the new replicas have
+    copied, and how many remain."""
 
     at_s: float
     left: Mapping[TopicAndPartition, int]
@@ -37,14 +39,16 @@ class MoveSample(NamedTuple):
 
 
 class Pace(NamedTuple):
-    """The combined progress of some moving partitions: bytes left, rate, and time left."""
+    """The combined progress of some partition reassignments: the bytes left to copy, the rate of
+    copying, and the estimated time left."""
 
     bytes_left: int
     bytes_per_s: int | None
-    """This is the rate at which the new replicas receive data, or None before the second sample."""
+    """This is the rate at which the new replicas of reassigned partitions receive data. It is None
+    until their sizes have been measured twice."""
     seconds_left: int | None
-    """This is None before the second sample, or if the new replicas are not gaining on their
-    leaders."""
+    """This estimates when the reassignments will finish. It is None until the new replicas' sizes
+    have been measured twice, or if they are not gaining on their leaders."""
 
 
 def compare(
@@ -67,8 +71,9 @@ def compare(
 def pace(
     before: MoveSample | None, now: MoveSample, partitions: Iterable[TopicAndPartition]
 ) -> Pace:
-    """Compute the progress of `partitions` between two samples. A partition that is missing from
-    `now` has finished its move."""
+    """Compute the bytes left, rate and time left of the reassignments of `partitions`, from two
+    measurements of their replicas' sizes. A partition that is missing from `now` has finished its
+    move."""
     partitions = list(partitions)
     left = sum(now.left.get(partition, 0) for partition in partitions)
     if before is None or now.at_s <= before.at_s:
@@ -104,7 +109,7 @@ async def sample(client: Client, adding: Mapping[TopicAndPartition, Iterable[int
 
 
 def in_words(found: Pace) -> str:
-    """Format a move's progress, as in "120.5 MB left, 10.0 MB/s, 12 s"."""
+    """Format the progress of partition reassignments, as in "120.5 MB left, 10.0 MB/s, 12 s"."""
     words = [f"{found.bytes_left / 1e6:.1f} MB left"]
     if found.bytes_per_s is not None:
         words.append(f"{found.bytes_per_s / 1e6:.1f} MB/s")
@@ -114,7 +119,7 @@ def in_words(found: Pace) -> str:
 
 
 class ProgressNotes:
-    """Reports the progress of moving partitions to `notices`, while a command waits for them."""
+    """Shows the user the progress of partition reassignments while a command waits for them."""
 
     def __init__(self, client: Client, partitions: set[TopicAndPartition]) -> None:
         self._client = client

@@ -43,7 +43,9 @@ Offsets = tuple[tuple[int, int], ...]
 
 
 def offsets_of(source: StoredTopic) -> Offsets:
-    """Return each stored partition's start and end offset. One without a manifest gets (0, 0)."""
+    """Return the start and end offset that the object store holds for each partition of `source`,
+    in partition order. A partition without a readable manifest (its list of uploaded segments) gets
+    (0, 0)."""
     parts = map(source.partitions.get, range(source.partition_count))
     return tuple([(0, 0) if each is None else (each.start, each.end) for each in parts])
 

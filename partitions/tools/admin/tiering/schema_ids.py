@@ -23,7 +23,8 @@ from partitions.tools.errors import Failed
 from partitions.tools.notices import note
 
 SAMPLES: Final = 64
-"""About this many batches of a topic are sampled, but at least each partition's first and last."""
+"""About this many batches of a restored topic are read to find the schema ids that its records use,
+but at least each partition's first and last batch."""
 MARGIN: Final = 1_000_000
 """After a topic is restored, the schema registry reserves this many ids above the highest schema id
 found in a sample of its records. Registries assign ids in order, so the ids that the sample misses
@@ -72,7 +73,8 @@ async def reserve(client: Client, name: str, source: str, ends: Sequence[tuple[i
 
 
 async def _sampled(client: Client, name: str, ends: Sequence[tuple[int, int]]) -> set[int]:
-    """Sample the topic's keys and values, and return the schema ids in Confluent's wire format."""
+    """Read some batches of the topic `name`, spread over its partitions' offset ranges `ends`.
+    Return the schema ids that their keys and values carry in Confluent's wire format."""
     ids: set[int] = set()
     steps = max(1, SAMPLES // len(ends))
     for number, (start, end) in enumerate(ends):

@@ -20,7 +20,8 @@ POLL_S: Final = 0.25
 
 
 class Stopped(NamedTuple):
-    """A leader's report on a partition whose tiering has stopped."""
+    """A leader's report on a partition whose uploads to the object store have stopped, and wait for
+    an operator's decision."""
 
     leader: int
     remote_end: int

@@ -1,4 +1,5 @@
-"""Lists the topics in the cluster's object store, by having a broker read their manifests."""
+"""Lists the topics that have tiered data in the cluster's object store. A broker finds them by
+reading their partitions' manifests (lists of uploaded segments)."""
 
 from __future__ import annotations
 
@@ -27,7 +28,8 @@ class StoredPartition(NamedTuple):
 
 
 class StoredTopic(NamedTuple):
-    """A topic in the object store: its folder, and what its partitions' manifests say."""
+    """A topic that has tiered data in the object store: its folder there, its settings, and the
+    offset ranges of its uploaded segments."""
 
     folder: str
     name: str
@@ -38,7 +40,8 @@ class StoredTopic(NamedTuple):
     partitions that were asked about, and whose manifest (their list of uploaded segments) is
     intact."""
     problems: tuple[str, ...]
-    """Each message describes a damaged manifest."""
+    """Each message describes a partition whose manifest (its list of uploaded segments in the
+    object store) is damaged."""
 
     @property
     def newest_ms(self) -> int | None:

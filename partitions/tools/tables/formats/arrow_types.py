@@ -1,6 +1,8 @@
-"""Provides helpers for Arrow types, and tags that record what a sample showed beyond the type.
+"""Provides helpers for Arrow types, and tags (`TypeTag`) that annotate a type with facts about a
+column's values, such as that they need nanoseconds.
 
-Tags guide merging, conversions and warnings. Users never see one, because `settled` removes them.
+Tags guide the merging of types, conversions and warnings. Users never see one, because `settled`
+removes them.
 """
 
 from __future__ import annotations
@@ -27,33 +29,38 @@ class TypeTag(StrEnum):
     """A fact about a column's values that its Arrow type cannot express."""
 
     MIXED = auto()
-    """The column is JSON, because its values have several types."""
+    """This tag marks a table column that is JSON because its values have several types."""
     ALIKE = auto()
-    """The column is JSON, because its field names differ only in case, which SQL ignores. The tag's
-    detail lists the names."""
+    """This tag marks a table column that is JSON because the names of its nested fields differ only
+    in case, which SQL ignores. The text attached to the tag lists those names."""
     EMPTY = auto()
-    """The column is JSON, because all its sampled objects were empty."""
+    """This tag marks a table column that is JSON because all the objects from which its type was
+    inferred were empty (`{}`)."""
     NUMBER = auto()
-    """The column holds numbers as text, because they may not fit any numeric type. The tag's detail
-    is the scale that their schema declares."""
+    """This tag marks a table column that holds numbers as text, because they may not fit any
+    numeric type. The text attached to the tag is the decimal scale that their schema declares."""
     AS_TEXT = auto()
-    """The user has declared the column as JSON. Its values are returned as plain strings, instead
-    of in Arrow's JSON type."""
+    """This tag marks a table column that the user has declared as JSON. Its values are returned as
+    plain strings, instead of in Arrow's JSON type."""
     LARGE = auto()
-    """The column has integers that a double would round."""
+    """This tag marks a table column of integers so large that a double would round some of them."""
     MEASURED = auto()
-    """The column is a decimal whose precision was measured from the sampled values."""
+    """This tag marks a decimal column whose precision does not come from a schema, but from the
+    digits of the values that were examined to infer its type."""
     BASE64 = auto()
-    """The column is a decimal of Kafka Connect, which JSON may carry as a base64 string."""
+    """This tag marks a column of Kafka Connect's Decimal type, whose values JSON may carry as
+    base64 strings."""
     FAR = auto()
-    """The column has times outside the 584 years that 64 bits of nanoseconds cover."""
+    """This tag marks a table column with times outside the 584 years that 64 bits of nanoseconds
+    cover."""
     FINE = auto()
-    """The column has times with digits below the microsecond."""
+    """This tag marks a table column with times that have digits below the microsecond."""
     CUT = auto()
-    """The column has times that are truncated to microseconds, and so lose digits."""
+    """This tag marks a table column whose times are truncated to microseconds, and so lose
+    digits."""
     NO_UNIT = auto()
-    """The user has declared the column as SQL's `timestamp`, which does not tell the unit of a
-    numeric value."""
+    """This tag marks a table column that the user has declared as SQL's `timestamp`, which does not
+    say whether a number in a record means seconds, milliseconds or another unit."""
 
 
 def tagged(kind: pa.DataType, tag: TypeTag, detail: str = "") -> pa.DataType:

@@ -41,7 +41,8 @@ class _Unsuitable(Exception):
 
 
 def decode(root: Type, kind: pa.DataType, values: pa.BinaryArray) -> pa.Array | None:
-    """Decode Avro values by column, or return None if they must be decoded one by one.
+    """Decode Avro values of the schema `root` into an Arrow array of the type `kind`, reading one
+    field of all records at a time. Return None if they must be decoded record by record instead.
 
     Fields that `kind` lacks are skipped. The caller must still validate the array.
     """
@@ -249,8 +250,8 @@ class _Reader:
         return (numbers >> 1).astype(np.int64) ^ -(numbers & 1).astype(np.int64)
 
     def _advance(self, rows: Numbers, sizes: Numbers | int) -> Numbers:
-        """Advance each record's position by its size in bytes, and return the previous
-        positions."""
+        """Move the read position of each Avro record in `rows` forward by its number of bytes in
+        `sizes`, and return the previous positions."""
         starts: Numbers = self.positions[rows]
         _require((sizes >= 0) & (sizes <= self.ends[rows] - starts))
         self.positions[rows] = starts + sizes

@@ -39,7 +39,8 @@ def json_text(value: object) -> str | None:
 
 
 def location_of(path: Path) -> str:
-    """Return how an error message begins for a path: "The field 'a.b'", or "It" for the value."""
+    """Return the words with which an error message refers to the record field at `path`, such as
+    "The field 'a.b'". An empty path means the whole value, and gives "It"."""
     return f"The field {'.'.join(path)[:80]!r}" if path else "It"
 
 
@@ -170,7 +171,8 @@ def _as_json(array: pa.Array) -> pa.Array:
 
 
 def _for_json(value: Any, kind: pa.DataType) -> object:
-    """Prepare a value for msgspec, which would quote embedded JSON and write NaN as null."""
+    """Prepare a Python value of the Arrow type `kind` for serializing as JSON. Without this, the
+    library msgspec would quote JSON text nested in it, and write NaN as null."""
     if isinstance(value, dict):
         is_map = types.is_map(kind)
         return {

@@ -26,10 +26,12 @@ class SchemaDecoder(Protocol):
 
     @property
     def shape(self) -> Shape:
-        """Return the schema's structure, by which `resolution` matches it with other versions."""
+        """Return the structure of this decoder's schema (its fields, names and types), by which it
+        is matched with other versions of that schema."""
 
     def type_of(self, values: pa.BinaryArray, selection: Selection = None) -> pa.DataType:
-        """Return an Arrow type that holds the selected fields of `values`, which may be empty."""
+        """Return an Arrow type that holds the serialized record `values`, of which there may be
+        none. Only the fields in `selection`, the ones that a query uses, need to be covered."""
 
     def decode(
         self,
@@ -56,7 +58,8 @@ class FieldCount:
         self._count = 0
 
     def add(self) -> None:
-        """Count one field, and raise InvalidData beyond NESTED_FIELDS_MAX."""
+        """Count one more nested field of a schema, and raise InvalidData if it now has more than
+        NESTED_FIELDS_MAX."""
         self._count += 1
         if self._count > NESTED_FIELDS_MAX:
             raise InvalidData(

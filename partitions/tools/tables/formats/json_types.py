@@ -31,7 +31,8 @@ from partitions.tools.tables.formats.merging import merged
 from partitions.tools.tables.formats.selection import Selection, is_selected, within
 
 NotFinite: Final = msgspec.Raw
-"""NaN and the infinities are kept as they were written, because msgspec would write null."""
+"""This type holds NaN or an infinity from a JSON value as its original text, because the JSON
+library, msgspec, would write such a float as null."""
 SCALARS: Final = {
     NotFinite: pa.float64(),
     bool: pa.bool_(),
@@ -40,8 +41,9 @@ SCALARS: Final = {
     type(None): pa.null(),
 }
 _UNUSED_NAMES_MAX: Final = 200
-"""Up to this many field names in a batch are recorded although the query does not use them, so that
-an error about a misspelled name can suggest the right one."""
+"""When column types are inferred from a batch of JSON objects, up to this many field names are
+recorded although the SQL query does not use them. An error about a misspelled name can then suggest
+the right one."""
 _NOT_FOR_MSGSPEC: Final = re.compile(rb"NaN|Infinity|\\u[dD][89a-fA-F]")
 _decode: Final = msgspec.json.Decoder(float_hook=Decimal).decode
 _decode_names: Final = msgspec.json.Decoder(dict[str, msgspec.Raw]).decode
@@ -63,7 +65,8 @@ def load(data: bytes) -> Any:
 
 
 def load_lazily(data: bytes) -> Any:
-    """Parse JSON like `load`, but leave an object's fields unparsed until `inferred` needs them."""
+    """Parse JSON, but leave the values of an object's fields as raw bytes. They are parsed later,
+    and only if their type has to be inferred."""
     try:
         return _decode_names(data)
     except msgspec.DecodeError:
@@ -151,8 +154,8 @@ def _noted(names: list[str], selection: Selection) -> list[str]:
 
 
 def _of_times(texts: list[str], declared: pa.DataType) -> pa.DataType:
-    """Return the timestamp type that holds these texts. Invalid ones only fail when they are
-    read."""
+    """Return an Arrow timestamp type whose unit holds all the RFC 3339 timestamps in `texts`.
+    Invalid texts are ignored here, and cause an error when their records are decoded."""
     with suppress(pa.ArrowInvalid):
         return observed(times.parsed(pa.array(texts, pa.string()), declared.tz))
     if len(texts) == 1:

@@ -1,4 +1,5 @@
-"""Decodes JSON into Arrow arrays: with Arrow's reader where that is exact, else one by one."""
+"""Decodes JSON record values into Arrow arrays. A batch goes through Arrow's own JSON reader where
+that loses nothing, and is otherwise parsed one value at a time."""
 
 from __future__ import annotations
 
@@ -123,7 +124,8 @@ def _as_written(kind: pa.DataType) -> pa.DataType:
 
 
 def _picked(values: pa.BinaryArray, wanted: pa.DataType, selection: Selection) -> list[Any]:
-    """Parse JSON values without their unselected fields, which msgspec validates but skips."""
+    """Parse JSON values into Python objects that have only the fields in `selection`. The parser,
+    msgspec, validates the other fields but skips them."""
     try:
         decode = _picker(_names(wanted, selection)).decode
     except ValueError:  # msgspec takes no names that need escapes.
@@ -239,8 +241,9 @@ def _checker(kind: pa.DataType, path: Path) -> Callable[[Any], Any]:
 
 
 Ways = dict[type, Callable[[Any], Any]]
-"""Maps each Python type of parsed JSON that a column accepts to a function that converts such a
-value for Arrow. The function returns None if the value does not fit the column."""
+"""This maps each Python type of parsed JSON (such as str or int) that a table column accepts to a
+function that converts a value of that type for Arrow. The function returns None if the value does
+not fit the column."""
 
 
 def _nested_ways(kind: pa.DataType, path: Path) -> Ways:
@@ -316,7 +319,8 @@ def _of_base64(kind: pa.DataType, text: str) -> Decimal | None:
 
 
 def _real(layout: Struct, number: int | Decimal) -> float | None:
-    """Convert a number to a float of the column's width, or return None if it does not fit.
+    """Convert a JSON number to a 32-bit or 64-bit float, as the binary format `layout` says, or
+    return None if it does not fit.
 
     A fraction is rounded, but an integer has to stay exact. A fraction beyond the range of a double
     becomes infinite, as in Python and DuckDB.

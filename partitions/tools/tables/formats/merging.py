@@ -55,7 +55,8 @@ def _merged_leaves(one: pa.DataType, other: pa.DataType) -> pa.DataType:
 
 
 def completed(declared: pa.DataType, found: pa.DataType) -> pa.DataType:
-    """Return the type `declared`, with `found` filling in its null types and missing fields."""
+    """Return the Arrow type `declared`, completed from the Arrow type `found`: that supplies the
+    struct fields which `declared` lacks, and replaces its null types."""
     if types.is_struct(declared) and types.is_struct(found):
         fields = fields_of(declared)
         for field in found:
@@ -96,10 +97,12 @@ def alike(names: Iterable[str]) -> list[str]:
 def usable(
     kind: pa.DataType, selection: Selection, *, for_sql: bool, is_nested: bool = True
 ) -> pa.DataType:
-    """Return the type with JSON in place of each struct that Parquet or DuckDB cannot represent.
+    """Return the Arrow type `kind` with JSON in place of each struct that Parquet or DuckDB cannot
+    represent.
 
     Parquet has no struct without fields. In DuckDB, a nested struct's field names must not be
-    empty, and must differ in more than case. That matters only for the selected names.
+    empty, and must differ in more than case. That matters only for the fields in `selection`, which
+    a query uses.
     """
     if types.is_list(kind) or types.is_map(kind):
         return with_item(kind, usable(item_of(kind), None, for_sql=for_sql))

@@ -22,8 +22,8 @@ EXACT_MAX: Final = 2**53
 """A double holds every integer up to this value exactly."""
 _LARGE: Final = tagged(pa.int64(), TypeTag.LARGE)
 _ZEROS_MAX: Final = 18
-"""Trailing zeros count towards a decimal's scale only up to this many places. More would leave few
-digits before the point."""
+"""When a decimal column's scale is inferred from its values, trailing zeros count only up to this
+many places. More would leave few digits before the decimal point."""
 _EXACT: Final = Context(MAX_PREC, Emin=MIN_EMIN, Emax=MAX_EMAX)
 
 

@@ -123,7 +123,8 @@ class ProtobufDecoder:
 
 
 def _batch_of(descriptor: Any) -> Any:
-    """Add a message to the descriptor's pool whose only field is a list of such messages."""
+    """Define a Protobuf message type whose only field is a list of messages of the type
+    `descriptor`, and return its descriptor. It lets many messages be parsed in one call."""
     name = f"Batch{uuid4().hex}"
     file = FileDescriptorProto(name=name, dependency=[descriptor.file.name])
     field = file.message_type.add(name=name).field.add(name="messages", number=1)
@@ -172,8 +173,9 @@ class _PlainCopy:
     def _message(
         self, descriptor: Any, user: Field, outer: tuple[Any, ...]
     ) -> tuple[Shape, Finish]:
-        """Add a simplified copy of a message to the file, and make it the type of the field
-        `user`."""
+        """Add a simplified version of the Protobuf message type `descriptor` to the schema that is
+        being built for the library ptars, and make it the type of the field `user`. `outer` lists
+        the enclosing message types."""
         if _is_json(descriptor, outer):
             user.type = Field.TYPE_BYTES
             kind = MIXED if descriptor.full_name == "google.protobuf.Value" else JSON_TEXT

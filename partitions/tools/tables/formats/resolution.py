@@ -1,13 +1,14 @@
-"""Matches the fields of several versions of a schema, by the rules of Avro and of Protobuf.
+"""Matches the fields of several versions of a schema, by the rules of Avro and of Protobuf, so that
+a topic's records can share one table.
 
-A version is *written* if the sample has a record of it. Each version is read as the newest written
-one would read it: by aliases, defaults, unions and promotions in Avro, and by field numbers in
-Protobuf. Unlike such a reader, the table keeps the fields that only older versions have, and every
-name that a field has had.
+A table's columns are inferred from some of its records, and a version is *written* if one of those
+uses it. Each version is read as the newest written one would read it: by aliases, defaults, unions
+and promotions in Avro, and by field numbers in Protobuf. Unlike such a reader, the table keeps the
+fields that only older versions have, and every name that a field has had.
 
 All versions are walked together, one position in the schema at a time. The result is a
 `ConversionStep` for each version, after which equal names mean the same thing. Widening numbers and
-times is left to `merging`.
+times is left to the module `merging`.
 """
 
 from __future__ import annotations
@@ -62,9 +63,11 @@ class Shape:
     type: pa.DataType = field(default_factory=pa.null)
     """The Arrow type in which the decoder returns values of this Avro or Protobuf type."""
     names: tuple[str, ...] = ()
-    """A named type has its full name here, followed by its aliases."""
+    """For a type that has a name, such as an Avro record or enum, this has its full name, followed
+    by its aliases."""
     fields: tuple[VersionField, ...] = ()
-    """These are the fields of a record, or the branches of a union other than null."""
+    """For an Avro record or a Protobuf message, this lists its fields. For an Avro union, it lists
+    the branches other than null."""
     item: Shape | None = None
     symbols: tuple[str, ...] = ()
     default_symbol: str | None = None
@@ -93,7 +96,8 @@ class VersionField:
     aliases: tuple[str, ...] = ()
     number: int | None = None
     default: pa.Array | None = None
-    """This array has one element: the value that a reader uses if a record lacks the field."""
+    """This is the field's default value, as an Arrow array of one element. A reader uses it if a
+    record lacks the field."""
 
 
 class VersionPart(NamedTuple):
@@ -110,11 +114,11 @@ class VersionPart(NamedTuple):
 
 
 def resolve(parts: Sequence[VersionPart]) -> list[ConversionStep]:
-    """Match the types that several schema versions have at one position, and return for each
-    version the step that converts its values to one common type.
+    """Given the type that one field (or the whole value) has in each of several schema versions,
+    return for each version a conversion of its values to one common type.
 
-    `parts` must first list the versions that sampled records use, and then the others, both newest
-    first.
+    `parts` must first list the versions that were found in the topic's records, and then the
+    others, both newest first.
     """
     if parts and not parts[0].is_written:
         parts = [each._replace(is_written=True) for each in parts]
@@ -172,8 +176,9 @@ def _records(parts: Sequence[VersionPart]) -> list[ConversionStep]:
 
 
 def _in_order(step: Fields, record: Shape) -> ConversionStep:
-    """Return the conversion `step` with its output fields reordered: first those that the schema
-    version's `record` type declares, in that order, and then those from other versions."""
+    """Return the struct conversion `step` with its output fields reordered: first those that
+    `record`, a record type of one schema version, declares, in that order, and then those that only
+    other versions have."""
     own = {name: step.sources[name] for name in record.by_name if name in step.sources}
     return replace(step, sources=own | step.sources)
 
@@ -181,8 +186,8 @@ def _in_order(step: Fields, record: Shape) -> ConversionStep:
 def _fields(
     sources: Sequence[tuple[VersionPart, VersionField, VersionField]],
 ) -> list[ConversionStep]:
-    """Return, for each schema version, the step that converts its field to the type of one table
-    column.
+    """Return, for each schema version, the conversion of one of its fields to the type of the table
+    column that all versions share.
 
     Each item of `sources` has a version, that version's field, and the matching field of the newest
     version, which plays the part of the reader's schema.
@@ -274,7 +279,8 @@ class _Versions:
 
 
 def _lineages(parts: Sequence[VersionPart]) -> dict[Hashable, int]:
-    """Number Avro field names, so that names that are linked by aliases share a number."""
+    """Assign a number to each field name in several versions of an Avro record, so that names which
+    are linked by aliases, and so mean the same field, share a number."""
     return connected((x.name, *x.aliases) for part in parts for x in part.shape.fields if x.aliases)
 
 
@@ -292,7 +298,8 @@ def _collections(parts: Sequence[VersionPart]) -> list[ConversionStep]:
 
 
 def _unions(parts: Sequence[VersionPart]) -> list[ConversionStep]:
-    """Return, for each schema version, the step that converts its value to one common Avro union.
+    """Return, for each schema version in `parts`, a conversion of its values to one common Avro
+    union.
 
     That union has the branches of the newest version, plus those branches of older versions that
     none of the newer branches can read.
@@ -331,7 +338,8 @@ def _branches(shape: Shape) -> list[Shape]:
 
 
 def _reading_branch(own: Shape, newer: Mapping[str, Shape]) -> str | None:
-    """Return the label of the newer union's branch that reads the type `own`, or None.
+    """Return the name of the branch of an Avro union that can read values written with the type
+    `own`, or None. `newer` has the union's branches by name.
 
     Avro prefers the same name, then an alias or another namespace, and then a promotion.
     """

@@ -1,4 +1,5 @@
-"""Describes the fields that a query uses, so that the others need not be decoded."""
+"""Defines `Selection`, a tree of the record fields that an SQL query uses, so that the other fields
+need not be decoded."""
 
 from __future__ import annotations
 
@@ -18,7 +19,8 @@ It also has each name as the query spells it, since a record may have a field of
 
 
 def selection_of(paths: Iterable[Path]) -> Selection:
-    """Return the selection of the fields at these paths. An empty path selects the whole value."""
+    """Build a tree of the record fields to decode from `paths`, each of which lists the names that
+    lead to one field. An empty path means the whole value, which gives None."""
     rests: dict[str, list[Path]] = {}
     spellings = set()
     for path in paths:
@@ -31,17 +33,20 @@ def selection_of(paths: Iterable[Path]) -> Selection:
 
 
 def is_selected(selection: Selection, name: str) -> bool:
-    """Return whether the selection includes any part of the field `name`."""
+    """Return whether `selection`, a tree of the record fields that a query uses, includes any part
+    of the field `name`."""
     return selection is None or folded(name) in selection
 
 
 def within(selection: Selection, name: str) -> Selection:
-    """Return the selection within the field `name`, which must itself be selected."""
+    """Return the subtree for the field `name` in `selection`, a tree of the record fields that a
+    query uses. That field must be in the tree. None means that all its subfields are used."""
     return None if selection is None else selection[folded(name)]
 
 
 def selected(kind: pa.DataType, selection: Selection) -> pa.DataType:
-    """Return an Arrow type without its unselected struct fields. Lists and maps stay whole."""
+    """Return the Arrow type `kind` with only the struct fields in `selection`, the ones that a
+    query uses. Lists and maps stay whole."""
     if selection is None or not pa.types.is_struct(kind):
         return kind
     used = (each for each in kind if is_selected(selection, each.name))

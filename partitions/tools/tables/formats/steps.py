@@ -36,7 +36,7 @@ class ConversionStep:
     """
 
     def type(self, kind: pa.DataType) -> pa.DataType:
-        """Return the Arrow type that `apply` produces for an input of the type `kind`."""
+        """Return the Arrow type to which this conversion turns an array of the type `kind`."""
         return kind
 
     def apply(self, array: pa.Array) -> pa.Array:
@@ -49,7 +49,8 @@ class ConversionStep:
         return self
 
     def inputs(self) -> frozenset[str] | None:
-        """Return the names of the input fields that this step reads, or None if it reads all."""
+        """Return the names of the struct fields that this conversion reads from its input array, or
+        None if it reads all."""
         return None
 
 
@@ -58,9 +59,9 @@ SAME: Final = ConversionStep()
 
 @dataclass(frozen=True)
 class Ignore(ConversionStep):
-    """A step that contributes nothing to a column's type: its output type is null. It is used for a
-    schema version that no sampled record uses, where its type conflicts with that of the versions
-    in use."""
+    """A conversion that keeps a schema version from affecting a table column's type, because its
+    output type is null. It is used for a version that is registered but was not found in any
+    record, where its type conflicts with that of the versions in use."""
 
     def type(self, kind: pa.DataType) -> pa.DataType:
         return pa.null()
@@ -68,7 +69,7 @@ class Ignore(ConversionStep):
 
 @dataclass(frozen=True)
 class Chain(ConversionStep):
-    """Applies the step `first`, and then the step `second` to its result."""
+    """Converts an Arrow array with the conversion `first`, and then that result with `second`."""
 
     first: ConversionStep
     second: ConversionStep
@@ -88,10 +89,12 @@ def chain(first: ConversionStep, second: ConversionStep) -> ConversionStep:
 
 @dataclass(frozen=True)
 class Fields(ConversionStep):
-    """Builds a struct from the renamed and converted fields of another, and from default values."""
+    """Converts an Arrow struct array into another, by renaming and converting its fields, and
+    adding fields with default values."""
 
     sources: dict[str, tuple[str, ConversionStep]]
-    """This maps each output field to the input field that it comes from, and the step to apply."""
+    """This maps each field of the resulting Arrow struct to the field of the input struct that it
+    comes from, and to the conversion of that field's values."""
     defaults: dict[str, pa.Array]
 
     def type(self, kind: pa.DataType) -> pa.DataType:
@@ -163,7 +166,8 @@ def _either(one: pa.Array, other: pa.Array) -> pa.Array:
 
 @dataclass(frozen=True)
 class ItemsStep(ConversionStep):
-    """Applies `step` to the items of a list, or to the values of a map."""
+    """Applies the conversion `step` to the items of an Arrow list array, or to the values of a map
+    array."""
 
     step: ConversionStep
 
@@ -180,7 +184,8 @@ class ItemsStep(ConversionStep):
 
 @dataclass(frozen=True)
 class AsList(ConversionStep):
-    """Wraps each value in a list, for a field that became repeated. Null gives an empty list."""
+    """Wraps each value in a list, for a Protobuf field that a later schema version has made
+    `repeated`. Null gives an empty list."""
 
     def type(self, kind: pa.DataType) -> pa.DataType:
         return pa.list_(kind)
@@ -227,9 +232,8 @@ class KeepInteger(ConversionStep):
 
 
 def kept_integers(step: ConversionStep, path: Path = ()) -> Iterator[Path]:
-    """Yield the path of each field for which `step` contains a `KeepInteger`. These are Protobuf
-    integer fields whose values are kept as written, although the newest schema version has a
-    narrower type."""
+    """Yield the path of each Protobuf integer field that the conversion `step` leaves as written,
+    although the newest schema version has a narrower type for it."""
     if isinstance(step, KeepInteger):
         yield path
     elif isinstance(step, ItemsStep):
@@ -244,8 +248,8 @@ def kept_integers(step: ConversionStep, path: Path = ()) -> Iterator[Path]:
 
 @dataclass(frozen=True)
 class Symbols(ConversionStep):
-    """Maps an enum's numbers or old symbols to names. A number without a name becomes its
-    digits."""
+    """Converts an array of enum values, given as numbers or as an older schema version's symbols,
+    to the symbols that the table shows. A number without a symbol becomes its digits."""
 
     names: dict[int, str] | dict[str, str]
 
