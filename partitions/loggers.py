@@ -35,7 +35,7 @@ class Loggers:
     __slots__ = ("_given",)
 
     def __init__(self) -> None:
-        """Start with every logger at INFO."""
+        """Set the level of every logger to INFO, the default."""
         self._given: dict[str, str] = {}
 
     def levels(self) -> dict[str, str]:

@@ -101,8 +101,8 @@ def _apply(config: pytest.Config, broker: Kafka) -> None:
 
 @pytest.fixture
 def _kafka_faults(request: pytest.FixtureRequest) -> Iterator[Kafka]:
-    """Provide the cluster for a test that is marked `bad_day` or `nemesis`, and heal it
-    afterwards."""
+    """Provide the Kafka cluster for a test with one of the fault injection marks, `bad_day` or
+    `nemesis`, and end all faults after the test."""
     faults = _faults(request.config)
     try:
         size = faults.size_for(request.node)
@@ -176,15 +176,16 @@ class Faults:
         self.is_shared = False
         """This is true if some collected test uses the fixture `kafka_broker` directly."""
         self.shared_size = 0
-        """This is the number of brokers behind `kafka_broker` if marked tests use it, and otherwise
-        0."""
+        """If tests that are marked for fault injection use the fixture `kafka_broker`, this is the
+        number of brokers in that fixture's cluster. Otherwise it is 0."""
         self.brokers: dict[pytest.Item, Kafka] = {}
         self._seeds: dict[pytest.Item, int] = {}
         self._clusters: dict[int, Kafka] = {}
         self._running = ExitStack()
 
     def cluster(self, size: int) -> Kafka:
-        """Return the session's cluster of `size` brokers, and start it at its first use."""
+        """Return the cluster of `size` brokers that this pytest session's fault injection tests
+        share, and start it at its first use."""
         if size not in self._clusters:
             self._clusters[size] = self._running.enter_context(_testbroker().bad_day(size))
         return self._clusters[size]
@@ -198,8 +199,9 @@ class Faults:
             config.addinivalue_line("markers", marker)
 
     def pytest_collection_finish(self, session: pytest.Session) -> None:
-        """Decide whether `kafka_broker` is one broker or a cluster with faults, before a test
-        starts it."""
+        """Decide whether the fixture `kafka_broker` is a single broker or a cluster with fault
+        injection. It is a cluster if any collected test uses it and is marked `bad_day` or
+        `nemesis`."""
         self.is_shared = any(map(_shares, session.items))
         sharing: list[Any] = [item for item in session.items if _shares(item) and _is_marked(item)]
         sizes = []
@@ -212,8 +214,9 @@ class Faults:
             self.shared_size = max(sizes, default=BROKERS)
 
     def size_for(self, item: pytest.Item) -> int:
-        """Return the number of brokers for a marked test. Raises ValueError if its mark is invalid,
-        or conflicts with the size of the shared cluster."""
+        """Return how many brokers a test that is marked for fault injection gets. Raises ValueError
+        if its mark is invalid, or if the test uses the fixture `kafka_broker` and asks for another
+        number than that fixture's cluster has."""
         shared = self.shared_size if _shares(item) else 0
         size: int = _arguments(item).get("brokers", shared or BROKERS)
         if shared and size != shared:

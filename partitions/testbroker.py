@@ -82,8 +82,8 @@ class Kafka:
 
     @contextmanager
     def own_schema_registry(self) -> Iterator[None]:
-        """Make `schema_registry` a new, empty registry inside this block. The registry's topic is
-        not deleted afterwards."""
+        """Give the code inside this `with` block its own empty schema registry, whose URL is the
+        attribute `schema_registry`. The registry's topic is not deleted afterwards."""
         self._registries.append(_Registry(self))
         try:
             yield
@@ -91,8 +91,9 @@ class Kafka:
             self._registries.pop().stop()
 
     def apply(self, file: str | os.PathLike[str]) -> None:
-        """Create what a file of `quorate apply` declares, with at most as many replicas as there
-        are brokers. Raises RuntimeError, which names the mistakes."""
+        """Create the topics, schemas and other resources that `file` declares, by running the
+        command `quorate apply` on it. Topics get at most as many replicas as there are brokers.
+        Raises RuntimeError with the command's error output if it fails."""
         options = [
             f"--bootstrap={self.bootstrap}",
             f"--max-replicas={self.bootstrap.count(',') + 1}",
@@ -148,7 +149,8 @@ class Kafka:
         return Fault(partial(self._do, "end", self._do("begin_at_coordinator", "kill:one", group)))
 
     def pause(self, topic: str, partition: int = 0) -> Fault:
-        """Pause the leader's process: its connections stay open, but it does not respond."""
+        """Freeze the process of the broker that leads the partition: its connections stay open, but
+        it does not respond."""
         return self._begin("pause:one", topic, partition)
 
     def partition(self, topic: str, links: str = "unplugged", partition: int = 0) -> Fault:
@@ -183,11 +185,12 @@ class Kafka:
         self._do("nemesis", faults, seed)
 
     def heal(self) -> None:
-        """End all faults. Returns when the cluster has recovered."""
+        """End all injected faults, and return when the cluster has recovered."""
         self._do("heal")
 
     def begin_test(self) -> None:
-        """Reset the list of faults that `story` returns, and the count of requests of `traffic`."""
+        """Start a new test on these brokers: reset the list of injected faults (see `story`) and
+        the count of client requests (see `traffic`)."""
         self._do("begin_test")
 
     def story(self) -> list[str]:
@@ -298,7 +301,9 @@ class Process:
         return json.loads(line)
 
     def do(self, command: str, *arguments: Any) -> Any:
-        """Send a command of `jepsen.live.fixture_brokers`. Raises ValueError if it is invalid."""
+        """Send a command, such as `heal`, to the subprocess that runs the test's brokers, and
+        return its result. `jepsen.live.fixture_brokers` defines the commands. Raises ValueError if
+        the command is invalid."""
         assert self._process.stdin is not None
         with self._turn:
             with suppress(BrokenPipeError):  # the process has ended: `read` has the reason
@@ -311,8 +316,9 @@ class Process:
 
 
 def _has_schemas(file: Path) -> bool:
-    """Return whether a file of `quorate apply` declares schemas. An unreadable file counts as
-    having none, and is left for the command to report."""
+    """Return whether `file`, a TOML file of resources for the command `quorate apply`, declares
+    schemas for the registry. An unreadable file counts as having none, and is left for that command
+    to report."""
     import tomllib
 
     with suppress(OSError, ValueError, RecursionError):
@@ -329,7 +335,8 @@ def _command(*arguments: str) -> list[str]:
 
 @contextmanager
 def _quorate(*command: str) -> Iterator[Process]:
-    """Start a subprocess, which ends with the block or with this process."""
+    """Run `quorate` with the arguments `command` in a subprocess, which ends with the `with` block
+    or with this process."""
     with (
         tempfile.TemporaryFile() as complaints,
         subprocess.Popen(

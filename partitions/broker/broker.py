@@ -131,7 +131,8 @@ class BrokerHost:
     fail: Fail
     file_limits: FileLimits
     capacity: Capacity | None = None
-    """The machine has memory for this many replicas. None means that there is no limit."""
+    """This says how many partition replicas the broker has memory for. None means that there is no
+    limit."""
     budget_bytes: int = sys.maxsize
     """Unsent responses may use at most this much memory, and waiting Fetch requests as much
     again."""
@@ -139,13 +140,13 @@ class BrokerHost:
     """This runs the syncs of the write-ahead log and of the segments that it refers to, in parallel
     if it can."""
     run_checkpoints: RunAll = in_order
-    """This runs the syncs of the logs that get a checkpoint, in parallel if it can, on other
-    threads than `run_syncs`."""
+    """This function runs the fsyncs that make partition logs durable for a checkpoint, in parallel
+    if it can. It uses other threads than those that sync the write-ahead log."""
 
 
 class Broker:
-    """A whole broker. Creating it recovers its data directory, and `start` begins its work.
-    Everything runs on the thread of the reactor's event loop."""
+    """A whole Kafka broker. Creating it recovers its data directory, and `start` begins its work.
+    All its methods must be called on the thread of its event loop."""
 
     def __init__(self, settings: BrokerSettings, properties: Properties, host: BrokerHost) -> None:
         """Build all components, and recover the data directory. This blocks on the disk."""
@@ -327,8 +328,8 @@ class Broker:
         return self.metadata.image
 
     def _recover(self, fs: FileSystem, properties: Properties, recovered: Recovered) -> None:
-        """Open and start all Raft groups. The metadata comes first, because it has the partitions'
-        settings."""
+        """Open and start all of this broker's Raft groups from its data directory. The metadata log
+        is opened first, because it has the partitions' settings."""
         self.manager.prepare()
         logged = LoggedSettings(live_static(self._settings, properties), self.me.node)
         initial_voters = Configuration(properties.founders)
@@ -484,8 +485,9 @@ class Broker:
         self._drain_if_wanted()
 
     def _drain_if_wanted(self) -> None:
-        """Drain if an operator wants it, if the disk is nearly full or slow, or if clients cannot
-        be served yet: other brokers can accept the writes."""
+        """Start or stop handing all of this broker's leaderships to other brokers. It hands them
+        over if an operator has set `broker.drain.enable`, if its disk is nearly full or slow, or if
+        it cannot serve clients because it has reached no controller."""
         wanted = self.live.switch("broker.drain.enable") or self.slow_disk.hands_over
         self.draining.want(wanted or self.manager.disk_nearly_full or self._is_stranded)
 
@@ -535,7 +537,8 @@ class Broker:
     # --- events of peers, from the host
 
     def peer_connected(self, replica: ReplicaId) -> None:
-        """Tell the components that both connections to another broker are up."""
+        """Tell the Raft engine and the broker's other parts that another broker, `replica`, is now
+        connected. Two brokers have two connections between them, and both are up."""
         self.engine.peer_connected(replica)
         self._marker.connected(replica.node)
         self.control.reconciler.connected(replica.node)
@@ -546,7 +549,8 @@ class Broker:
         self.engine.reactor.guard(self.manager.preferred.connected, replica)
 
     def peer_disconnected(self, replica: ReplicaId) -> None:
-        """Tell the components that the connection to another broker is lost."""
+        """Tell the Raft engine and the broker's other parts that the connection to another broker,
+        `replica`, is lost."""
         self.engine.peer_disconnected(replica)
         self.leader_notices.disconnected(replica.node)
         self._statuses.disconnected(replica.node)

@@ -1,4 +1,5 @@
-"""Converts the broker's settings to those of its components."""
+"""Converts the broker's configuration into the settings objects that its parts take, such as Raft's
+timeouts and the limits of log compaction."""
 
 from __future__ import annotations
 
@@ -84,7 +85,8 @@ def compaction_settings(settings: BrokerSettings, live: LiveSettings) -> Compact
 
 
 def quota_windows(live: LiveSettings) -> QuotaWindows:
-    """Return the quota windows: for how long a client can save up unused quota for a burst."""
+    """Return for how long a client can save up unused quota for a burst: `quota.window.num` times
+    `quota.window.size.seconds`, and the same product for the controller mutation quota."""
     clients_s = live.integer("quota.window.num") * live.integer("quota.window.size.seconds")
     prefix = "controller.quota.window"
     controller_s = live.integer(f"{prefix}.num") * live.integer(f"{prefix}.size.seconds")

@@ -44,8 +44,9 @@ class Addresses(NamedTuple):
 
 
 class ControlPlane:
-    """Holds the controller, its client and the components around them. They learn of changes of the
-    metadata quorum's leader in the order in which they are built."""
+    """Holds a broker's parts that deal with the metadata quorum, such as the controller (active
+    while this broker leads that quorum) and the client that calls it. They are told of a new quorum
+    leader in the order in which they are constructed."""
 
     def __init__(
         self,

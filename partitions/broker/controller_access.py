@@ -40,8 +40,9 @@ FORMER_CONTROLLER = (
 
 
 USE_MUTATIONS = "use_mutation_quota"
-"""This call charges created or deleted partitions to a client's quota on the controller. It takes
-[user, client id, partitions of each topic, strict], and returns `ALLOWED`."""
+"""This names the RPC that charges created or deleted partitions to a client's mutation quota on the
+controller. It takes [user, client id, partitions of each topic, strict], and returns how many
+topics are allowed and how long to throttle the client."""
 ALLOWED = tuple_of(topics=Int(0), wait_us=Int(0))
 
 
@@ -65,8 +66,8 @@ def serve_mutations(
 
 
 class ControllerAccess:
-    """Forwards the requests of handlers to the controller, as
-    `partitions.api.framework.services.ControllerRequests` defines."""
+    """Lets this broker's Kafka request handlers call the controller, for example to create topics.
+    It implements `partitions.api.framework.services.ControllerRequests`."""
 
     def __init__(
         self,
@@ -140,8 +141,9 @@ class ControllerAccess:
     def use_mutations(
         self, user: str, client_id: str, counts: Sequence[int], strict: bool, on_done: OnAllowed
     ) -> None:
-        """Charge created or deleted partitions to a client's quota, and pass the number of allowed
-        topics to `on_done`.
+        """Charge a request that creates or deletes partitions to the client's controller mutation
+        quota (KIP-599). `counts` has the number of partitions for each topic, and `on_done` gets
+        how many of these topics are allowed.
 
         The controller counts for the whole cluster, but this broker throttles the client.
         """

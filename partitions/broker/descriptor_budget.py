@@ -16,16 +16,17 @@ from raftlog.errors import Misconfigured
 RESERVE = 24
 """This many file descriptors are held in reserve for the moment when the system has none left."""
 PROCESS = 24
-"""This many file descriptors serve the standard streams, the event loop, the directory's lock, the
-other ports, and short uses such as imports, certificates and the resolver."""
+"""This many file descriptors are set aside for the standard streams, the event loop, the data
+directory's lock file, listening sockets, and brief uses such as Python imports, reading
+certificates and DNS lookups."""
 STORAGE = 40
 """This many file descriptors serve the write-ahead log, the metadata log, and files and directories
 that are open for one call."""
 STORE = 16
 """This many file descriptors serve the log of the embedded key-value store."""
 ADMIN = 17
-"""This many file descriptors serve the admin port's connections, including one that replaces the
-oldest."""
+"""This many file descriptors are set aside for connections to the HTTP admin port. That is one more
+than it keeps open, because a new connection is accepted before the oldest is closed."""
 AUTHENTICATION = 16
 """This many file descriptors serve the connections of the threads that verify clients'
 credentials."""
@@ -43,7 +44,8 @@ CLIENTS_MIN = 16
 IDLE_FILES = 64
 """Up to this many files of partitions are kept open for their next use."""
 STORE_PARTS = 4
-"""Each port of the key-value store gets 1/`STORE_PARTS` of all connections."""
+"""Each client port of the embedded key-value store gets the broker's file descriptors for client
+connections divided by this number."""
 
 
 class DescriptorBudget(NamedTuple):
@@ -58,8 +60,8 @@ class DescriptorBudget(NamedTuple):
     """The peer listener accepts this many connections that have not identified themselves yet."""
     idle_files: int
     pinned_files: int
-    """This many further files of partitions may stay open because they have unsynced writes; see
-    `partitions.storage.files.FileLimits`."""
+    """Besides its cache of idle files, the broker may keep this many partition files open because
+    they have unsynced writes; see `partitions.storage.files.FileLimits`."""
     needed: int
     """The broker needs at least this `ulimit -n` with its settings and its number of peers."""
 
@@ -87,7 +89,8 @@ def divide(
 
 
 def require_enough(budget: DescriptorBudget) -> None:
-    """Raise Misconfigured if the broker cannot run with this limit."""
+    """Raise Misconfigured if the process's limit on open files (`ulimit -n`) is below what the
+    broker needs."""
     if budget.limit < budget.needed:
         raise Misconfigured(
             f"this process may have {budget.limit} open files (ulimit -n), and this broker needs "

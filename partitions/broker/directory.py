@@ -48,8 +48,9 @@ inter-broker listener, by broker id."""
 
 
 class PeerAddresses:
-    """Tracks the peer address of each broker in `known`. The addresses come from the metadata, and
-    until it is available, from a file of the last run."""
+    """Tracks the address of each broker's inter-broker listener, in the attribute `known`. The
+    addresses come from the cluster metadata, and until that is available, from a file that this
+    broker saved before its restart."""
 
     def __init__(
         self,
@@ -160,8 +161,9 @@ def open_wal(
 
 
 def _check(fs: FileSystem, properties: Properties, known: Known, last_round: int) -> None:
-    """Raise any error about the data directory that would end the start later, while nothing has
-    been written yet."""
+    """Validate the data directory before a starting broker writes anything to it. Raise the errors
+    that would otherwise stop the start later, such as for an unmounted disk or a lost write-ahead
+    log."""
     names = fs.listdir("")
     for name in (PARTITIONS_DIRECTORY, STATE_DIRECTORIES[METADATA_GROUP]):
         if name in names:

@@ -35,10 +35,11 @@ class _Kept(NamedTuple, Generic[Made]):
 
 
 class OwnSettings(Generic[Made]):
-    """Caches an object that is computed from a group's own settings.
+    """Caches, for each consumer, share or streams group that overrides settings, the object that a
+    function `make` builds from the group's effective settings.
 
-    It is computed again when the group's or the broker's settings have changed. Comparing by
-    identity is enough, because a new image reuses the mappings that have not changed.
+    That object is built again when the group's or the broker's settings have changed. Comparing by
+    identity is enough, because a new metadata image reuses the mappings that have not changed.
     """
 
     def __init__(
@@ -53,8 +54,9 @@ class OwnSettings(Generic[Made]):
         self._kept: dict[str, _Kept[Made]] = {}
 
     def of(self, group_id: str) -> Made | None:
-        """Return the object for a group's own settings, or None if the group overrides no
-        setting."""
+        """Return what the constructor's `make` builds from the effective settings of this
+        consumer, share or streams group. The result is cached. It is None if the group overrides
+        no setting."""
         own = self._image().config(ConfigResource(ConfigResourceType.GROUP, group_id))
         if not own:
             return None
@@ -72,8 +74,8 @@ def _same(some: tuple[object, ...], others: tuple[object, ...]) -> bool:
 
 
 def share_rules(value: Value) -> GroupRules:
-    """Build the rules of a share group that overrides some settings. `value(name)` returns a
-    setting's effective value."""
+    """Collect a share group's settings, such as its delivery count limit and lock duration, into a
+    `GroupRules`. `value(name)` returns a setting's effective value for that group."""
     dead_letters = value("errors.deadletterqueue.topic.name")
     limits = ShareLimits(
         value("share.partition.max.record.locks"),

@@ -28,8 +28,8 @@ from raftlog.types import ReplicaId
 log = structlog.get_logger()
 
 TOPIC: Final = "directory_version"
-"""This notice carries the sender's `format.version`. Releases of feature level 7 and below ignore
-it."""
+"""This names the message in which a broker tells its peers the `format.version` of its data
+directory. Releases of feature level 7 and below ignore it."""
 
 
 class BrokerLevelMarker:
@@ -53,7 +53,8 @@ class BrokerLevelMarker:
         self._raise(directory_version(level))
 
     def when_usable(self, level: int, callback: Callable[[], None]) -> None:
-        """Call back as soon as formats of `level` may be written, which may be now."""
+        """Call `callback` as soon as the data directory's format version allows writing the storage
+        formats of feature level `level`, which may be at once."""
         if self._version >= directory_version(level):
             callback()
         else:

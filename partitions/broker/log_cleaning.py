@@ -55,17 +55,19 @@ class PeriodicJob:
         self._waits_us = 0
 
     def start(self) -> None:
-        """Run the job now, and then periodically."""
+        """Call the function `job` that was given to the constructor now, and then periodically."""
         self._task.run()
 
     def step(self, callback: Callable[..., object], *args: object) -> None:
-        """Call `callback(*args)` as an extra piece of the periodic job, outside its schedule. If it
-        raises an exception, the whole job runs again after a short pause."""
+        """Call `callback(*args)` now, as work that belongs to this periodic task but is outside its
+        schedule. If it raises an exception, the task's regular function runs again after a short
+        delay."""
         if not self._task.step(callback, *args):
             self._task.after(min(PAUSE_US, self._waits_us or PAUSE_US))
 
     def interval_changed(self) -> None:
-        """Restart the current wait if the interval has changed."""
+        """Reschedule the next call of the periodic function, a full interval from now, if the
+        configured interval has changed."""
         if self._task.is_due and self._interval_us() != self._waits_us:
             self._wait()
 
@@ -80,8 +82,8 @@ class PeriodicJob:
 
 
 class _AfterCatchUp:
-    """Runs work after this broker's metadata has caught up with the controller. All calls during
-    the wait share one further run."""
+    """Calls a function once this broker's metadata has caught up with the controller. Requests that
+    arrive while it waits are combined into one further call."""
 
     def __init__(self, catch_up: CatchUp, work: Callable[[bool], None]) -> None:
         """`catch_up` brings this broker's metadata up to date with the controller.
@@ -171,7 +173,8 @@ class LogUpkeep:
         self.scrub.start()
 
     def settings_changed(self) -> None:
-        """Apply the broker's changed dynamic settings to the jobs and their intervals."""
+        """Apply the broker's changed dynamic settings to compaction, retention and the other
+        background tasks on partitions, including their intervals."""
         self.compactions.settings = self._compaction_settings()
         for job in self._jobs:
             job.interval_changed()
@@ -192,8 +195,8 @@ class LogUpkeep:
             self._uploads.step(self.tiering.look)
 
     def tier_soon(self) -> None:
-        """Start the due work of tiered storage after a short delay. Further calls during the delay
-        share that run."""
+        """Start the due uploads to and removals from tiered storage after a short delay. Further
+        calls during that delay have no effect."""
         if not self._soon.is_due:
             self._soon.after(SOON_US)
 

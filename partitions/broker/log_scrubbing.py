@@ -78,7 +78,8 @@ def read_position(fs: FileSystem) -> Position:
 
 
 class BrokerScrub:
-    """Reads all replicas of one broker at a limited rate, and takes damaged ones offline."""
+    """Searches for corrupt data in the background: it reads the logs of all replicas of one broker
+    at a limited rate, and takes damaged replicas offline."""
 
     def __init__(
         self, reactor: Reactor, fs: FileSystem, live: LiveSettings, manager: ReplicaManager

@@ -1,4 +1,5 @@
-"""Opens the metadata log when the broker starts, and tracks topics' settings during the replay."""
+"""Opens the metadata log when the broker starts. While the write-ahead log is replayed, it tracks
+which settings each topic had at each entry."""
 
 from __future__ import annotations
 
@@ -16,11 +17,12 @@ from raftlog.wal.wal import Recovered
 
 
 class MetadataKeeper(StateMachines):
-    """Opens and replays the metadata log, and keeps the topics' settings in `logged` in step with
-    it.
+    """Opens the metadata log when the broker starts, and replays its entries from the write-ahead
+    log. It updates `logged`, a record of the topics' settings, as it goes.
 
     The write-ahead log has the entries of all Raft groups in the order in which they were written.
-    So for each replayed batch, `logged` has the settings with which it was first appended.
+    So when a partition's batch is replayed, `logged` has the settings with which it was first
+    appended.
     """
 
     def __init__(

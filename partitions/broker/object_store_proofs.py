@@ -37,8 +37,12 @@ def serve_proofs(
     node: int,
     named: Callable[[], Iterable[RemoteList]],
 ) -> None:
-    """Register the handler for the steps of the controller's object store test. `named()` returns
-    the remote segments that the logs refer to, which a new URL must also have."""
+    """Register the RPC handler with which the controller tests that all brokers reach the same
+    object store at a URL, by having them write, read and delete test objects.
+
+    `named()` returns the remote segments that the partitions' logs refer to, which must also exist
+    at a new URL.
+    """
     moves: dict[str, MoveCheck] = {}
 
     def take(sender: ReplicaId, arguments: Any, on_answer: OnAnswer) -> None:
@@ -79,8 +83,8 @@ def serve_proofs(
 
 
 class _Reply:
-    """Answers one step of the controller's object store test exactly once, at the latest after
-    `STEP_US`."""
+    """Sends the controller exactly one reply to its request to test the object store (for example
+    by writing an object). After `STEP_US` without a result, it replies with a timeout."""
 
     def __init__(self, reactor: Reactor, on_answer: OnAnswer) -> None:
         self._on_answer: OnAnswer | None = on_answer
@@ -98,8 +102,9 @@ class _Reply:
         self.tell(f"cannot write: {error}" if error else "")
 
     def tell(self, problem: str) -> None:
-        """Send the answer, unless one was sent. `problem` continues the sentence "broker N ...",
-        and is empty after a success."""
+        """Send the controller the result of its request to test the object store, unless a result
+        was already sent. `problem` is empty after a success, and otherwise continues the sentence
+        "broker N ..."."""
         on_answer, self._on_answer = self._on_answer, None
         self._timer.cancel()
         if on_answer is not None:

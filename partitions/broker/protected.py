@@ -1,8 +1,8 @@
-"""Lists the broker's modules in which an unexpected exception is fatal, beside Raft's own
-(`raftlog.boundary`).
+"""Lists the broker's modules in which an unexpected exception ends the process, because their state
+could be left half changed. `raftlog.boundary` enforces that, and lists the Raft modules itself.
 
-An exception that passes through a protected module ends the process, unless all its functions there
-are marked `only_reads`. So a function without the mark errs on the safe side.
+An exception that passes through a listed module is fatal, unless all the functions that it passes
+there have the decorator `only_reads`. So forgetting that decorator errs on the safe side.
 """
 
 from __future__ import annotations

@@ -36,7 +36,8 @@ OPERATION: Final = "look_up_schemas"
 TIMEOUT_US: Final = 2_000_000
 SLICE_BYTES: Final = 64 * 1024
 IDLE_US: Final = 600_000_000
-"""The broker frees its copy of the registry's schemas after this long without a lookup."""
+"""To validate produced records, the leader of the schema registry's topic keeps all schemas in
+memory. It frees them after this long without a lookup."""
 QUESTIONS_MAX: Final = 10_000
 _PLACE: Final = "schemas of records"
 _USE: Final = tuple_of(field=Text(5), strategy=Text(100), schema=Bytes(17, 5))
@@ -154,8 +155,9 @@ def _wanted(schema: bytes) -> int | bytes:
 
 
 class _Reading:
-    """Reads the committed records of the schema registry's topic during one leadership, and holds
-    the resulting state."""
+    """Reads the committed records of the schema registry's topic from this broker's replica, and
+    holds the schemas and subjects that they define. It is valid for one leader epoch of that
+    partition."""
 
     def __init__(self, reactor: Reactor, slices: TimeSlices, replica: Replica) -> None:
         self._reactor = reactor
@@ -179,8 +181,8 @@ class _Reading:
         return is_same and not self._has_failed and (is_recent or is_current or bool(self._waiting))
 
     def catch_up(self, ready: Ready) -> None:
-        """Read the registry's topic up to its last stable offset, and then call `ready` with the
-        state or with the reason for a failure."""
+        """Read the schema registry's topic up to its last stable offset. Then call `ready` with the
+        registry's schemas and subjects (a `RegistryState`), or with the reason for a failure."""
         if len(self._waiting) >= QUESTIONS_MAX:
             ready("is still being read")
             return

@@ -1,4 +1,6 @@
-"""Gives each family of request handlers, and the coordinators, what they use of the broker."""
+"""Builds the objects through which Kafka request handlers and the coordinators reach the rest of
+the broker, such as its replicas and settings. Each family of related APIs gets only what it
+uses."""
 
 from __future__ import annotations
 
@@ -142,10 +144,11 @@ class PartitionAccess:
         return not self._manager.disk.full
 
     def has_ended(self, replica: ReplicaId) -> bool:
-        """Return whether the process of another broker has exited, because its machine refuses
+        """Return whether the process of another broker has exited, judging by its machine refusing
         connections.
 
-        A firewall may refuse connections too, but then the last connection has ended in silence.
+        A firewall may refuse connections too. So the result is False if the last connection to that
+        broker fell silent instead of being closed.
         """
         return self._refuses(replica.node) and not self._reachability.fell_silent(replica)
 
@@ -209,8 +212,8 @@ class ConfigAccess:
         return broker_entries(layers)
 
     def stored(self) -> ObjectStore | None:
-        """Return the object store at the cluster's URL, or None if there is no URL. It need not
-        have this cluster's marker object yet."""
+        """Return a client for the object store that is configured for tiered storage, or None if
+        none is. This does not verify that the store belongs to this cluster."""
         url = self._objects.url
         return None if url is None else self._objects.at(url)
 
@@ -261,7 +264,8 @@ def _voter(broker: BrokerRegistered) -> Voter:
 
 
 class BrokerCoordinators:
-    """The coordinators that this broker runs, and their calls between brokers."""
+    """Holds the group, transaction and share coordinators that this broker runs, and the RPCs that
+    they make between brokers."""
 
     def __init__(
         self,
@@ -313,7 +317,8 @@ class BrokerCoordinators:
 
 
 class _Base(TypedDict):
-    """The fields of `BaseServices`, which every family of handlers has."""
+    """The dependencies that every Kafka request handler gets, such as the metadata image and the
+    settings. They are the fields of `BaseServices`."""
 
     reactor: Reactor
     timeouts: Timeouts
@@ -323,8 +328,8 @@ class _Base(TypedDict):
 
 
 class _ForGroups(_Base):
-    """The fields of `GroupServices` that the request handlers of consumer, share and streams groups
-    have in common."""
+    """The constructor arguments that the request handlers of consumer, share and streams groups
+    have in common, such as the group coordinators. They are fields of `GroupServices`."""
 
     groups: GroupCoordinators
     catch_up: CatchUp
@@ -333,7 +338,8 @@ class _ForGroups(_Base):
 
 
 class BrokerServices:
-    """Builds the services of each family of handlers. No handler gets this object itself."""
+    """Builds, for each family of related Kafka APIs, an object with the parts of the broker that
+    its request handlers may use. No handler gets this builder itself."""
 
     def __init__(
         self,
@@ -501,7 +507,8 @@ class BrokerServices:
         self.share_leader.leadership(replica)
 
     def _share_rules(self, group_id: str) -> GroupRules:
-        """Return a share group's rules, from its own settings or else from the broker's."""
+        """Return a share group's effective settings, such as its delivery count limit: its own
+        overrides, or else the broker's defaults."""
         return self._own_share_rules.of(group_id) or GroupRules(self.settings.share_limits)
 
 

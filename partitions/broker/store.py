@@ -47,11 +47,12 @@ TIMEOUT_US: Final = 10_000_000
 
 
 def initial_voters_of(image: MetadataImage, properties: Properties) -> tuple[ReplicaId, ...]:
-    """Return the initial voters of the key-value store, or an empty tuple if they are unknown or
-    not chosen yet.
+    """Return the initial voters of the embedded key-value store's Raft group, or an empty tuple if
+    they are unknown or not chosen yet.
 
-    Clusters of earlier releases have no record of them. There they are the first voters of the
-    metadata quorum, unless a forced recovery has replaced these in the properties.
+    Clusters created by earlier releases have no record of them. There they are the initial voters
+    of the metadata quorum, from the data directory's `properties`, unless a forced recovery from
+    the loss of a majority has replaced those.
     """
     if image.store_founders is not None:
         return image.store_founders
@@ -99,8 +100,8 @@ class BrokerStore:
         rpc.serve(INVITE, INVITATION, self._invited)
 
     def keeper(self, recovered: Recovered) -> StateMachines:
-        """Return the object with which `open_groups` opens the directory's replica of the key-value
-        store, if there is one."""
+        """Return the `StateMachines` with which a starting broker opens and replays its replica of
+        the embedded key-value store. It is empty if the data directory has no such replica."""
         known = recovered.groups.get(STORE_GROUP)
         machines, initial_voters = {}, Configuration(())
         if self._listens:

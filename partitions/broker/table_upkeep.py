@@ -47,8 +47,9 @@ class TableUpkeep:
         manager.files.tables.on_damage = self._on_damage
 
     def start(self) -> None:
-        """Begin to repair indexes and to check catalogs. Call this when all Raft groups are
-        running."""
+        """Begin to rebuild damaged segment indexes, and to look periodically for logs whose catalog
+        (the file that summarizes their closed segments) is incomplete. Call this when all Raft
+        groups are running."""
         self._is_started = True
         self._go_on(self._repair_next)
         self._catalogs.after(CHECK_US)
@@ -70,8 +71,9 @@ class TableUpkeep:
                 self._reactor.call_soon(partial(self._go_on, self._repair_next))
 
     def _go_on(self, step: Callable[..., None], *args: object) -> None:
-        """Run a step of an index repair. If it raises an exception, drop the queue; the next read
-        of a damaged index queues it again."""
+        """Call `step(*args)` as part of rebuilding a damaged segment index. If it raises an
+        exception, forget all indexes that wait for repair; each is noticed again when it is next
+        read."""
         if not boundary_of(self._reactor).run("duty repair of indexes", step, *args):
             self._damaged.clear()
 
@@ -90,8 +92,9 @@ class TableUpkeep:
     def _found(
         self, path: str, replica: PartitionReplica, repair: Repair, error: BaseException | None
     ) -> None:
-        """Put a rebuilt index into use, and go on to the next. Damage that is left is noticed again
-        when it is read from the disk."""
+        """Put a rebuilt segment index into use, unless rebuilding it failed with `error`, and start
+        on the next damaged index. One that stays damaged is noticed again when it is next read from
+        the disk."""
         if error is not None and not isinstance(error, OSError | CorruptLog):
             raise error
         if self._manager.is_steady(replica) and repair.is_current:

@@ -58,7 +58,8 @@ def scrape(sources: Sources, *, openmetrics: bool) -> Iterator[bytes]:
 
 
 def collect(sources: Sources) -> Iterator[MetricRows | None]:
-    """Yield the rows of every metric, and None wherever the event loop may run other tasks."""
+    """Yield every metric of the broker with its Prometheus samples. A None between them marks where
+    the caller may let other tasks run."""
     seen, seen_groups, shares = (
         PartitionTotals(),
         groups.GroupTotals(),

@@ -13,10 +13,10 @@ REASON_MAX = 200
 
 
 def rows(compactions: Compactions, running: Container[int]) -> Iterator[MetricRows]:
-    """Yield the compaction metrics of this broker.
+    """Yield the log compaction metrics of this broker.
 
     `running` holds the Raft group ids of the broker's current replicas. It filters out deleted
-    partitions, which `compactions` remembers until its next check.
+    partitions, which `compactions` remembers until it next examines all replicas.
     """
     sums = compactions.statistics
     known = [each for group, each in compactions.partitions.items() if group in running]

@@ -18,7 +18,8 @@ until they are due): the first in alphabetical order."""
 
 
 def rows(delay_partitions: DelayPartitions) -> Iterator[MetricRows | None]:
-    """Yield the metrics of delay topics, and None wherever the event loop may run other tasks."""
+    """Yield the metrics of delay topics, which hold records until they are due. A None between them
+    marks where the caller may let other tasks run."""
     waiting, overdue, kept = Counter[str](), Counter[str](), Counter[str]()
     for delay_partition in delay_partitions.led():
         backlog = delay_partition.backlog()

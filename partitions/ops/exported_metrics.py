@@ -808,4 +808,5 @@ SECTIONS = (
     PROCESS,
 )
 METRICS = MappingProxyType({m.name: m for section in SECTIONS for m in section.metrics})
-"""This maps the name of every broker metric to its definition, in the manual's order."""
+"""This maps the name of every broker metric to its definition, in the order in which the reference
+documentation lists them."""

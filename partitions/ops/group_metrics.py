@@ -1,4 +1,5 @@
-"""Defines the metrics of consumer groups and share groups, for the table in `exported_metrics`."""
+"""Defines the names, labels and help texts of the metrics of consumer groups and share groups. The
+module `exported_metrics` includes them in its list of all metrics."""
 
 from __future__ import annotations
 

@@ -23,7 +23,8 @@ from raftlog.time_slices import slices
 GROUPS_MAX = 1000
 """Only this many groups, the first in alphabetical order, get per-group metrics."""
 GROUP_ID_MAX = 255
-"""A group whose id has more characters than this gets no per-group metrics."""
+"""A consumer, share or streams group whose id has more characters than this gets no per-group
+metrics."""
 OFFSETS_MAX = 5000
 """A scrape lists at most this many committed offsets of consumer groups. Each takes four samples,
 counting those exported under the names that other Kafka exporters use."""
@@ -31,7 +32,8 @@ PAUSE_EVERY = 100
 """A scrape lets other tasks run each time it has read this many groups."""
 PAUSE_OFFSETS = 1000
 OTHERS = ""
-"""`GroupTotals.lags` sums under this key the lag of all groups without per-group metrics."""
+"""The metrics report the lag of only a limited number of consumer groups by name. The lag of all
+others is summed under this key of `GroupTotals.lags`."""
 
 
 class Position(NamedTuple):

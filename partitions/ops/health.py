@@ -78,7 +78,8 @@ def readiness(facts: ReadinessFacts) -> Readiness:
 
 
 def as_text(found: Readiness) -> str:
-    """Format the body of `/readyz` as text: `ready`, or one line for each reason against it."""
+    """Format the body of `/readyz` as text: `ready`, or one line for each reason why the broker is
+    not ready."""
     if found.ready:
         return "ready\n"
     return "".join(f"not ready: {reason}\n" for reason in found.reasons)

@@ -1,4 +1,5 @@
-"""Defines the admin port's `/cluster`, which tells new brokers the cluster of this broker."""
+"""Defines the HTTP route `/cluster` of a broker's admin port, from which a new broker learns which
+cluster this broker belongs to."""
 
 from __future__ import annotations
 

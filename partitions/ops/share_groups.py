@@ -24,7 +24,7 @@ from raftlog.metrics.exposition import MetricRows, Row
 
 PARTITIONS_MAX = 2000
 """A scrape reports per-partition metrics for at most this many pairs of share group and partition:
-the first in the order of the group ids. Each pair takes five samples."""
+the first in the order of the group ids. Each pair adds five Prometheus time series."""
 PAUSE_EVERY = 200
 
 
@@ -57,7 +57,8 @@ class ShareGroupTotals:
 
 
 def find_partitions(sources: Sources, into: set[int]) -> Iterator[None]:
-    """Add to `into` the Raft group id of each partition whose share group state is stored here.
+    """Add to `into` the Raft group id of each partition for which this broker's share coordinators
+    store a share group's state.
 
     The generator yields wherever the event loop may run other tasks.
     """

@@ -34,7 +34,7 @@ if TYPE_CHECKING:
 
 PARTITIONS_MAX = 2000
 """A scrape reports per-partition metrics for only this many partitions, the first by topic name and
-partition number. Each takes about fifteen samples."""
+partition number. Each partition adds about fifteen Prometheus time series."""
 TOPICS_MAX = 1000
 PAUSE_EVERY = 100
 """A metrics scrape lets the event loop run other tasks each time it has collected the state of this
@@ -137,9 +137,11 @@ class PartitionTotals:
     """The figures that one scrape gathers about all replicas on this broker."""
 
     copies: list[ReplicaStatistics] = field(default_factory=list)
-    """This holds the state of the first PARTITIONS_MAX replicas, for per-partition metrics."""
+    """This holds the state of up to PARTITIONS_MAX of the broker's replicas, from which a scrape
+    reports per-partition metrics."""
     topics: dict[str, ReplicaTraffic] = field(default_factory=dict)
-    """This holds the traffic of each topic, for at most TOPICS_MAX topics."""
+    """This holds the counters of produced and consumed data by topic name, for at most TOPICS_MAX
+    topics."""
     total: ReplicaTraffic = field(default_factory=ReplicaTraffic)
     held: int = 0
     size: int = 0

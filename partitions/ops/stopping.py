@@ -61,8 +61,8 @@ def ticket_of(query: str) -> int | None:
 
 
 def can_stop(risks: list[StopRisk], query: str) -> bool:
-    """Return whether the broker may be stopped, which is the case if there are no `risks` to the
-    availability of Raft groups.
+    """Return whether a broker may be stopped. It may if `risks`, the Raft groups that could become
+    unwritable without it, is empty.
 
     If the HTTP query has `ignore-unreplicated`, groups that are too small to survive the loss of
     any replica do not count.
@@ -72,7 +72,8 @@ def can_stop(risks: list[StopRisk], query: str) -> bool:
 
 
 def as_text(verdict: bool, risks: list[StopRisk]) -> str:
-    """Format the body of `/can-stop` as text: the verdict, and a line for each reason."""
+    """Format the response of the HTTP route `/can-stop` as text: whether the broker can be stopped
+    (`verdict`), and a line for each reason why partitions still need it."""
     lines = by_reason([(risk.topic, risk.partition, risk.reason) for risk in risks])
     return "\n".join(["can be stopped" if verdict else "cannot be stopped", *lines, ""])
 

@@ -22,13 +22,15 @@ from raftlog.engine.network.certificates import EXPIRES_SOON
 from raftlog.engine.network.refusals import PeerRefusal
 
 DELAY_TOPICS_MAX = 20
-"""A broker reports at most this many warnings of each kind about delay topics."""
+"""A broker reports at most this many health warnings of each kind about delay topics, which hold
+records until they are due and then deliver them to another topic."""
 SHARE_GROUPS_MAX = 20
 
 
 def of_idle_delays(topics: Iterable[str]) -> Iterator[HealthWarning]:
-    """Warn about `topics` that receive records with a delay header although they are not delay
-    topics. Nothing delivers such records to the topic for which they were meant."""
+    """Warn about ordinary `topics` that receive records with a header requesting delayed delivery.
+    Only a topic configured as a delay topic forwards such records when they are due, so these are
+    never delivered."""
     for topic in topics:
         yield HealthWarning(
             HealthCause.IDLE_DELAY,
@@ -120,9 +122,10 @@ def of_two_replicas(image: MetadataImage) -> Iterator[HealthWarning]:
 
 
 def of_delay_topics(problems: Iterable[tuple[str, str, str]]) -> Iterator[HealthWarning]:
-    """Warn about delay topics that cannot deliver their records.
+    """Warn about delay topics that are stuck. A delay topic holds records until they are due, and
+    then delivers them to a target topic.
 
-    Each problem consists of the delay topic, its target topic and the reason.
+    Each of `problems` is (delay topic, target topic, why delivery fails).
     """
     for topic, target, problem in sorted(set(problems))[:DELAY_TOPICS_MAX]:
         text = f"the records of {topic} wait, because {problem}"
@@ -132,8 +135,9 @@ def of_delay_topics(problems: Iterable[tuple[str, str, str]]) -> Iterator[Health
 def of_delay_topic_contents(
     keeping: Iterable[str], narrow: Iterable[str]
 ) -> Iterator[HealthWarning]:
-    """Warn about delay topics that hold records which their target topic has rejected (`keeping`),
-    or that have fewer partitions than their target topic (`narrow`)."""
+    """Warn about two problems of delay topics, which hold records until they are due and then
+    deliver them to a target topic. Those in `keeping` hold records that their target has rejected,
+    and those in `narrow` have fewer partitions than their target."""
     for topic in sorted(keeping)[:DELAY_TOPICS_MAX]:
         yield HealthWarning(
             HealthCause.DELAY_TOPIC_KEEPS,

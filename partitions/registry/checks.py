@@ -1,8 +1,9 @@
-"""The registry's work that parses schemas: lookups, compatibility checks and comparisons.
+"""Does the schema registry's work that needs parsed schemas: lookups, compatibility checks and
+comparisons.
 
 These functions block, and run in threads. They work on a `Basis`, an immutable snapshot of one
-subject. In the live state they only look up versions that schemas refer to, which cannot be deleted
-meanwhile.
+subject. From the registry's changing state they only read versions that other schemas reference,
+which cannot be deleted meanwhile.
 
 A *spelling* is one of several texts of the same schema, which differ in layout or key order.
 """
@@ -31,8 +32,8 @@ from partitions.registry.state import RegistryState, StoredSchema, SubjectVersio
 
 VERSION_PROPERTY: Final = "confluent:version"
 SIMILAR_MAX: Final = 200
-"""A new Protobuf schema is compared with at most this many stored ones: the latest that have the
-same message names."""
+"""To find out whether a submitted Protobuf schema is already stored in another formatting, it is
+compared with at most this many stored ones: the latest that have the same message names."""
 _STRING_OR_EXPONENT: Final = re.compile(r'("(?:[^"\\]|\\.)*+")|e-0')
 
 
@@ -46,7 +47,8 @@ class SchemaDraft(NamedTuple):
     references: tuple[SchemaReference, ...] = ()
     metadata: Metadata | None = None
     id: int = -1
-    """An import gives the id that the schema must get. With -1, the registry chooses the id."""
+    """In IMPORT mode, the client gives the id that the schema must get. With -1, the registry
+    chooses the id."""
     version: int = 0
     """This is the version number that the client requests for the schema, or 0 to let the registry
     choose. With LATEST, the schema gets the next number, unless it equals the subject's latest
@@ -78,8 +80,9 @@ class Basis(NamedTuple):
 
     @classmethod
     def of(cls, state: RegistryState, subject: str, draft: SchemaDraft) -> Basis:
-        """Snapshot the state for checking `draft`. Raises RegistryRefusal for a missing
-        reference."""
+        """Copy from `state` what is needed to validate the submitted schema `draft` under
+        `subject`: the subject's versions and settings, and the versions that `draft` references.
+        Raises RegistryRefusal if one of those does not exist."""
         context = names.context_of(subject)
         return cls(
             state.versions(subject, deleted=True),
@@ -102,11 +105,13 @@ class Basis(NamedTuple):
 
 
 class ParsedDraft(NamedTuple):
-    """A submitted schema after parsing, with the value that the registry would store."""
+    """A schema that a client has submitted, after parsing, with the `_schemas` record value that
+    would register it."""
 
     parsed: formats.ParsedSchema
     value: SchemaValue
-    """This is the value to store, still without a new id and without inherited metadata."""
+    """This is the value of the `_schemas` record that would register the submitted schema. It still
+    lacks a newly assigned id, and the metadata inherited from the subject's latest version."""
     is_normalized: bool
     spellings: list[str]
     """These are the differently formatted texts under which this schema may already be stored, by
@@ -278,10 +283,11 @@ def find(
     among: Sequence[SubjectVersion],
     now_s: Callable[[], float],
 ) -> SubjectVersion | None:
-    """Return the latest version in `among` whose schema equals `new`, however it is formatted.
+    """Return the latest subject version in `among` whose schema equals the submitted schema `new`,
+    however it is formatted, or None.
 
-    Returns None if there is none. Raises RegistryRefusal if parsing the versions takes too long;
-    their digests are cached, so a retry gets further.
+    Raises RegistryRefusal if parsing the stored schemas takes too long. Hashes of those already
+    parsed are cached, so a retry gets further.
     """
     similar = [each for each in reversed(among) if _has_same_context(new.value, each.schema)]
     for text in (*new.parsed.former_texts(normalized=new.is_normalized), new.value.schema):
@@ -427,8 +433,8 @@ def incompatibilities(
     new: ParsedDraft,
     earlier: Sequence[SubjectVersion],
 ) -> list[str]:
-    """Return the reasons why `new` is incompatible with the `earlier` versions, or an empty
-    list."""
+    """Return the reasons why the submitted schema `new` is incompatible with the subject's
+    `earlier` versions, or an empty list."""
     level = basis.config["compatibilityLevel"]
     if level not in formats.LEVELS:
         text = f"The stored compatibility level {level!r} is unknown. Set another one."

@@ -120,10 +120,11 @@ class Races:
 
 
 def is_respelled(kind: str, one: str, other: str) -> bool:
-    """Return whether two texts with the same id are one schema, formatted differently.
+    """Return whether the schema texts `one` and `other`, of the format `kind`, are the same schema
+    and differ only in formatting.
 
-    Karapace and Redpanda store a schema as their latest client or release formats it. Neither text
-    is parsed as a schema.
+    The registries Karapace and Redpanda may store a schema again under its id, as their latest
+    client or release formats it. Neither text is parsed as a schema.
     """
     if one == other:
         return True

@@ -38,8 +38,8 @@ def joined(context: str, name: str = "") -> str:
 
 
 def within(context: str, given: str) -> str:
-    """Return the stored name of the subject `given`, which is in `context` unless it names its
-    own."""
+    """Return the full name under which the subject `given` is stored. The subject belongs to
+    `context` (a namespace of subjects), unless `given` has its own prefix such as `:.staging:`."""
     return joined(*split(given)) if given.startswith(_START) else joined(context, given)
 
 
@@ -71,7 +71,8 @@ def is_scope(subject: str | None) -> bool:
 
 
 def covers(scope: str | None, subject: str) -> bool:
-    """Return whether `scope` is `subject` itself, the subject's context, or the global context."""
+    """Return whether `scope` includes `subject`: it is that subject itself, the subject's context
+    (its namespace), or the global context from which all others inherit."""
     if not is_scope(scope):
         return subject == scope
     return context_of(scope or "") in (GLOBAL, context_of(subject))

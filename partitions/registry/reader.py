@@ -45,7 +45,8 @@ SILENCE_S: Final = 1.0
 """Lookups by schema id stop waiting for the brokers once these have not answered for this many
 seconds."""
 PATIENCE_S: Final = 10.0
-"""Reads that need the current state fail after retrying for this many seconds."""
+"""A request that needs up-to-date schemas fails if `_schemas` cannot be read to its end after
+retrying for this many seconds."""
 _BACKOFF_S: Final = 0.05
 _FETCH_BYTES: Final = 1024 * 1024
 
@@ -71,14 +72,16 @@ class RegistryReader:
         self.partition = TopicPartition(topic, 0)
         self.state = RegistryState()
         self.position = -1
-        """This is the offset of the next record to read, or -1 before the first fetch."""
+        """This is the offset of the next record of `_schemas` to read, or -1 before the first
+        fetch."""
         self.changes = 0
         """This counter rises with each batch of `_schemas` that is applied, and whenever the topic
         is reread from its beginning. Callers compare it to detect that the registry's state has
         changed."""
         self.awaited: int | None = None
-        """The writer sets this to the offset of a batch that it has produced. The reader resets it
-        to None when it applies that batch, which proves that the batch was committed."""
+        """The registry's writer sets this to the offset of a batch that it has produced to
+        `_schemas`. This reader resets it to None when it applies that batch, which proves that the
+        batch was committed."""
         self._client = client
         self._now_s = client.network.now_s
         self._lock = lock
@@ -119,7 +122,8 @@ class RegistryReader:
         return self._now_s() > self._unanswered_s + SILENCE_S
 
     async def current(self, patience_s: float = PATIENCE_S) -> RegistryState:
-        """Return a state that includes every change that any instance has acknowledged.
+        """Read `_schemas` to its end, and return the registry's schemas and subjects. They include
+        every change that any registry instance has acknowledged.
 
         Raises RegistryRefusal on a permanent error, or after retrying for `patience_s`.
         """
@@ -138,9 +142,10 @@ class RegistryReader:
                 return self.state
 
     async def recent(self) -> RegistryState:
-        """Return a state that is fresh enough for a lookup by schema id.
+        """Return the registry's schemas and subjects, fresh enough for a lookup by schema id.
+        `_schemas` is read only if it was not read very recently.
 
-        It includes all acknowledged deletions, unless the brokers are unreachable.
+        The result reflects all acknowledged deletions, unless the brokers are unreachable.
         """
         while not self.may_answer_by_id:
             with suppress(ClientError):
@@ -150,8 +155,8 @@ class RegistryReader:
         return self.state
 
     async def catch_up(self) -> None:
-        """Try once to read all records that were committed before this call, or raise
-        ClientError."""
+        """Make one attempt to read and apply all records of `_schemas` that were committed before
+        this call, or raise ClientError."""
         # Catch-ups are numbered. One that is already running may have got the end offset before
         # this call, so only a later one counts. If another caller has completed a later one while
         # this call waited for the lock, its result is shared.
@@ -197,9 +202,11 @@ class RegistryReader:
             self.state = self._filling
 
     def _may_have_missed_tombstones(self) -> bool:
-        """Return whether compaction may have dropped a tombstone that this reader has not seen.
+        """Return whether log compaction may have dropped a tombstone from `_schemas` that this
+        reader has not seen.
 
-        The log must then be read from its start, or the deleted entity would stay in the state.
+        The topic must then be read from its start, or the deleted schema version or setting would
+        stay in memory.
         """
         return self._now_s() - self._read_s > max(self._tombstones_s / 2, 2)
 

@@ -28,7 +28,8 @@ _TENANT: Final = "default"
 
 Id = Annotated[int, Meta(ge=0, le=NUMBER_MAX)]
 Config = dict[str, Any]
-"""A config holds settings under their names in the record, such as `compatibilityLevel`."""
+"""This type holds the settings of a subject or of the whole registry, under the names that they
+have in a CONFIG record of `_schemas`, such as `compatibilityLevel`."""
 
 
 class SchemaReference(Struct, frozen=True):
@@ -48,14 +49,16 @@ class Metadata(Struct, frozen=True, omit_defaults=True):
 
 
 class RegistryEntity(NamedTuple):
-    """The version, config, mode or context that a record sets and its tombstone deletes.
+    """Identifies what a record of `_schemas` sets, and its tombstone deletes: a subject's version,
+    a config, a mode, or a context (a namespace of subjects).
 
-    Records whose keys are serialized differently can have the same entity.
+    Records whose keys are serialized differently can be about the same thing.
     """
 
     kind: str
     subject: str | None
-    """This is the subject's name, or for the kind CONTEXT the context's name."""
+    """This is the subject that a `_schemas` record is about. For a CONTEXT record, which declares a
+    namespace of subjects, it is the name of that namespace."""
     version: int | None = None
 
 
@@ -67,7 +70,8 @@ class Key(Struct):
     version: Id | None = None
     context: str | None = None
     seq: int | None = None
-    """Only Redpanda writes this field: it is the offset that the writer expected for the record."""
+    """Only Redpanda's schema registry writes this field. It is the offset in `_schemas` that it
+    expected the record to get."""
 
     def entity(self) -> RegistryEntity | None:
         """Return the schema version, config, mode or context that a record with this key sets or
@@ -90,7 +94,7 @@ class SchemaValue(Struct, omit_defaults=True, kw_only=True, rename="camel"):
     id: Id
     md5: str | None = None
     schema_type: str | None = None
-    """The type is PROTOBUF or JSON; None means Avro."""
+    """This is the schema's format: PROTOBUF, JSON, or None for Avro."""
     references: tuple[SchemaReference, ...] | None = None
     metadata: Metadata | None = None
     rule_set: dict[str, Any] | None = None
@@ -169,8 +173,8 @@ class IdMarker(Struct, rename="camel"):
 
 
 def key_of(entity: RegistryEntity) -> bytes:
-    """Serialize the record key of a version, config, mode or context, as Confluent's registry
-    does."""
+    """Serialize the key of the `_schemas` record for `entity` (a schema version, config, mode or
+    context), as Confluent's registry does."""
     kind, subject, version = entity
     if kind == "SCHEMA":
         key = {"keytype": kind, "subject": subject, "version": version, "magic": 1}
@@ -182,7 +186,8 @@ def key_of(entity: RegistryEntity) -> bytes:
 
 
 def tombstone(entity: RegistryEntity) -> Record:
-    """Return the tombstone that deletes an entity, with the key as this registry serializes it."""
+    """Return the `_schemas` tombstone that deletes `entity` (a schema version, config, mode or
+    context), with the key as this registry serializes it."""
     return _record(entity, None)
 
 

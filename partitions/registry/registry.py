@@ -1,7 +1,8 @@
-"""Implements the registry's operations that need both the log and parsed schemas.
+"""Implements the schema registry's operations that need both the topic `_schemas` and parsed
+schemas: registering a schema, looking one up, and checking compatibility.
 
-For any other change, call `await registry.writer.write(decide)` with a function of `changes`. For a
-read, query the state that `await registry.reader.current()` returns.
+For any other change, call `await registry.writer.write(decide)` with a function from the module
+`changes`. For a read, query the state that `await registry.reader.current()` returns.
 """
 
 from __future__ import annotations
@@ -100,7 +101,8 @@ class RegistryInstance:
     ) -> SubjectVersion:
         """Return the version of a subject that has the schema `draft`, or raise RegistryRefusal.
 
-        A caller that has just caught up with the log can pass that state as `current`.
+        This first reads `_schemas` to its end. A caller that has just done so can pass the
+        resulting state as `current`.
         """
         state = current or await self.reader.current()
         refusals = []
@@ -157,8 +159,9 @@ class RegistryInstance:
     ) -> Registered:
         """Register a schema under a subject, or return the existing version that already has it.
 
-        The checks are slow, so they run on a snapshot of the subject, without the writer's lock. If
-        the subject changes before the write, the registration starts over, until a deadline.
+        Parsing and compatibility checks are slow, so they run on a snapshot of the subject, without
+        blocking other writes to `_schemas`. If the subject changes meanwhile, the registration
+        starts over, until a deadline.
         """
         deadline_s = self._now_s() + writer.PATIENCE_S
         while self._now_s() < deadline_s:

@@ -32,7 +32,8 @@ class RegistryFinding(NamedTuple):
 
 
 async def read(client: Client, topic: str, patience_s: float) -> RegistryState:
-    """Return the state that a registry would load from `topic`, without writing anything.
+    """Return the schemas, subjects and settings that this registry would load from `topic`, without
+    writing anything.
 
     Raises RegistryRefusal or ClientError.
     """

@@ -90,8 +90,8 @@ class Context(Struct):
     (`IdMarker`). That record survives even if all schemas are deleted, so ids up to this one are
     never reused."""
     is_declared: bool = False
-    """True if the log has a CONTEXT record for this context. The ids stay used after that record is
-    deleted."""
+    """This is true if `_schemas` has a CONTEXT record that declares this context (a namespace of
+    subjects and schema ids). The context's schema ids stay used after that record is deleted."""
 
 
 class Skipped(NamedTuple):
@@ -106,9 +106,11 @@ class Skipped(NamedTuple):
 
 
 class RegistryState:
-    """The registry's subjects, schemas and settings after some prefix of the log has been applied.
+    """The schema registry's subjects, schemas and settings, as built from the records of the topic
+    `_schemas` that were read so far.
 
-    The subject None holds the settings for all subjects of the default context.
+    Settings for all subjects of the default context (a namespace of subjects) are stored under the
+    subject None.
     """
 
     def __init__(self, reasons_kept: int = REASONS_KEPT) -> None:
@@ -148,12 +150,14 @@ class RegistryState:
 
     @only_reads
     def context(self, name: str = names.DEFAULT) -> Context:
-        """Return the context with this name, or an empty one that is not added to the state."""
+        """Return the context (a namespace of subjects and schema ids) with this name. If there is
+        none, return an empty one without storing it."""
         return self.contexts.get(name) or Context(name)
 
     @only_reads
     def context_names(self) -> list[str]:
-        """Return the sorted names of the contexts that exist; the default context comes first."""
+        """Return the sorted names of the existing contexts (namespaces of subjects); the default
+        context comes first."""
         return sorted(
             name
             for name, each in self.contexts.items()
@@ -200,7 +204,8 @@ class RegistryState:
 
     @only_reads
     def uses(self, schema: StoredSchema, *, deleted: bool = False) -> list[SubjectVersion]:
-        """Return the versions that have this schema; with `deleted`, also soft-deleted ones."""
+        """Return the subject versions under which `schema` is registered; with `deleted`, also
+        soft-deleted ones."""
         found = (self.subjects[subject][number] for subject, number in sorted(schema.uses))
         return [each for each in found if deleted or not each.is_deleted]
 
@@ -219,7 +224,8 @@ class RegistryState:
 
     @only_reads
     def next_version(self, subject: str) -> int:
-        """Return the number for a subject's next version, above any stored or skipped version."""
+        """Return the number for a subject's next version. It is above all stored versions, and
+        above those whose records in `_schemas` could not be applied."""
         return max([self._skipped_versions.get(subject, 0), *self.subjects.get(subject, ())]) + 1
 
     @only_reads
@@ -325,9 +331,11 @@ class RegistryState:
         return self.contexts.get(name) or self.contexts.setdefault(name, Context(name))
 
     def _reserve_id(self, subject: str | None, value: bytes) -> None:
-        """Mark the schema id in an unusable record as used.
+        """Mark the schema id in `value`, a record of `_schemas` that cannot be applied, as used, so
+        that no other schema gets it.
 
-        If the record shows no id, the next one is reserved, because ids are assigned in order.
+        If no id can be found in the record, the next unused one is marked, because ids are assigned
+        in order.
         """
         context = self._context_of(subject)
         found = [number for each in _ID.findall(value) if (number := int(each)) <= NUMBER_MAX]

@@ -44,7 +44,8 @@ from partitions.registry.state import RegistryState
 T = TypeVar("T")
 
 PATIENCE_S: Final = 15.0
-"""The writer starts no new attempt once a request is this many seconds old."""
+"""The registry stops retrying to write a change to `_schemas` once the request for it is this many
+seconds old."""
 RETRY: Final = RetryPolicy(2, 0.02, TRANSIENT | {ErrorCode.CONCURRENT_TRANSACTIONS})
 """The Kafka client that writes to `_schemas` retries its requests with this policy, after transient
 errors and CONCURRENT_TRANSACTIONS."""
@@ -67,9 +68,11 @@ _TOO_LARGE: Final = (ErrorCode.MESSAGE_TOO_LARGE, ErrorCode.RECORD_LIST_TOO_LARG
 
 
 class RegistryChange(NamedTuple, Generic[T]):
-    """The records to write in one transaction, and the result to return once they are committed.
+    """One change of the schema registry: the records to write to `_schemas` in one transaction, and
+    the result to return once they are committed.
 
-    There may be no records. `deletes` marks a deletion, whose acknowledgement the writer delays.
+    There may be no records. `deletes` marks a deletion. Its acknowledgement is delayed briefly,
+    until no registry instance can still serve the deleted schema from memory.
     """
 
     result: T
@@ -106,10 +109,11 @@ class RegistryWriter:
         registry instance has probably written, and so fenced this one."""
 
     async def prepare(self) -> None:
-        """Find the transaction coordinator ahead of the first change, or raise ClientError.
+        """Find the transaction coordinator before the registry first writes to `_schemas`, or raise
+        ClientError.
 
-        In a new cluster, this makes the brokers create `__transaction_state`, which the first
-        change would otherwise have to wait for.
+        In a new cluster, this makes the brokers create `__transaction_state`, which that first
+        write would otherwise have to wait for.
         """
         await self._client.locate(self._home)
 
@@ -230,9 +234,10 @@ class RegistryWriter:
         return reader.position == offset and reader.changes == decided_at
 
     async def _commit(self, producer: _Producer, offset: int, deadline_s: float) -> bool:
-        """Request the commit, and return whether the log shows the batch at `offset` as committed.
+        """Commit the open transaction, and return whether reading `_schemas` shows its batch, at
+        `offset`, as committed.
 
-        The response to EndTxn can be lost, so it does not decide. Once the reader has passed
+        The response to EndTxn can be lost, so it does not decide. Once the registry has read past
         `offset`, it has either applied the batch or skipped it as aborted.
         """
         reader, why = self._reader, "the transaction has not completed in time."
@@ -289,9 +294,11 @@ class RegistryWriter:
             raise self._refusal(Code.STORE_ERROR, explained(error)) from error
 
     async def _wait_for_turn(self) -> None:
-        """Back off until another instance has committed a change, for at most `_TURN_S` seconds.
+        """Wait until another registry instance has committed a change to `_schemas`, for at most
+        `_TURN_S` seconds.
 
-        Without this, two instances could abort each other's transactions forever.
+        All instances share one transactional id, so without this wait two of them could fence each
+        other forever.
         """
         reader, seen = self._reader, self._reader.changes
         until_s = self._network.now_s() + _TURN_S

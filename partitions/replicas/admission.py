@@ -1,5 +1,6 @@
-"""Checks whether a topic's kind and state allow a writer to append to its partitions, or a client
-to delete its records. The rules are in `metadata.settings.kinds`."""
+"""Checks whether a writer (such as a producer or a coordinator) may append to a topic, and whether
+a client may delete its records. That depends on the topic's kind, such as internal, and on its
+state, such as being restored. The rules are in `metadata.settings.kinds`."""
 
 from __future__ import annotations
 
@@ -8,8 +9,9 @@ from partitions.errors import ErrorCode, KafkaError
 
 
 def check_writer(topic: str, kind: TopicKind, state: TopicState, writer: PartitionWriter) -> None:
-    """Raise KafkaError if the topic's state or kind does not admit `writer`. Transaction markers
-    are always admitted. The message begins with `topic`."""
+    """Raise KafkaError if `writer` (such as a producer) may not append to a topic of this `kind`
+    (such as internal) in this `state` (such as being restored). Transaction markers are always
+    allowed. The error message begins with `topic`."""
     for rules in (state, kind):
         if writer not in rules.writers and writer is not PartitionWriter.MARKER:
             raise _refusal(topic, rules)

@@ -17,7 +17,8 @@ from raftlog.core import UNLIMITED, ReplicationThrottle
 from raftlog.engine import Group
 
 SILENCE_US = 5_000_000
-"""A new replica loses its catch-up slot when its leader has been silent for this long."""
+"""A broker lets only a few of its new replicas copy their partitions at once. A replica stops
+counting against that limit when its leader has been silent for this long."""
 
 
 class CatchUpSettings(NamedTuple):
@@ -30,7 +31,9 @@ class CatchUpSettings(NamedTuple):
 
 
 class CatchUp:
-    """Throttles the catch-up traffic of one broker, and hands out its catch-up slots."""
+    """Limits the replication with which new replicas copy their partitions: the bytes per second
+    that one broker sends and receives for it, and how many of the broker's replicas copy at
+    once."""
 
     def __init__(self, node: int, groups: Mapping[int, Group], settings: CatchUpSettings) -> None:
         """`groups` are the Raft groups that run on this broker, by id."""
@@ -38,11 +41,11 @@ class CatchUp:
         self._groups = groups
         self._outbound, self._inbound = ReplicationThrottle(), ReplicationThrottle()
         self._free_outbound, self._free_inbound = ReplicationThrottle(), ReplicationThrottle()
-        """These throttles only count bytes. They serve replicas that the topic's settings exclude
-        from throttling."""
+        """These two throttles have no rate limit, and only count the bytes sent and received. They
+        are used for new replicas that the topic's settings exclude from replication throttling."""
         self._since_us: dict[int, int] = {}
-        """This maps each Raft group whose replica holds a catch-up slot to the time when it got the
-        slot."""
+        """A broker lets only a few of its new replicas copy their partitions at once. This maps the
+        Raft group of each such replica to the time when it was allowed to begin."""
         self.configure(settings)
 
     def configure(self, settings: CatchUpSettings) -> None:
@@ -74,8 +77,9 @@ class CatchUp:
         )
 
     def admits(self, group_id: int, now_us: int) -> bool:
-        """Return whether this broker's replica of the Raft group may catch up now, and reserve a
-        slot for it if it needs one."""
+        """Return whether this broker's new replica of the Raft group may copy the partition from
+        its leader now. Only a limited number may do so at once; if this returns True for a learner,
+        it counts against that limit."""
         if group_id in self._since_us or not self._groups[group_id].node.is_learner:
             return True
         if len(self._since_us) >= self._partitions_max:
@@ -84,8 +88,9 @@ class CatchUp:
         return True
 
     def release(self, now_us: int) -> None:
-        """Free the catch-up slots of replicas that were removed, have become voters, or no longer
-        hear their leader."""
+        """Let other new replicas begin to copy their partitions, by no longer counting those that
+        were removed, have become voters, or no longer hear their leader against the limit on
+        concurrent copies."""
         for group_id, since_us in list(self._since_us.items()):
             group = self._groups.get(group_id)
             if (

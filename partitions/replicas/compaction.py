@@ -30,8 +30,8 @@ RETRY_US = 600_000_000
 """A failed compaction is retried after this delay, or at once if an operator requests it
 (`compaction.requested.ms`)."""
 LOOK_AT = 50
-"""A check examines this many partitions, about 20 us each, before it lets the event loop serve
-clients."""
+"""When looking for partitions that need compaction, the broker examines this many, about 20 us
+each, before it lets the event loop serve clients."""
 PAUSE_US = 1_000
 _ANY_TIME = 2**63 - 1
 
@@ -83,15 +83,17 @@ class CompactedPartition:
         self.duration_us = 0
         """The last compaction took this long."""
         self.ended_ms = 0
-        """The last compaction ended at this wall-clock time. It is 0 if none has run since the
-        broker started."""
+        """This replica's last compaction ended at this wall-clock time. It is 0 if none has run
+        since the broker started."""
         self.completed_ms = replica.log.compacted.generation
-        """This is the latest request (`compaction.requested.ms`) that has been carried out. After a
-        restart, it begins as the time of the last compaction."""
+        """An operator requests a compaction by setting `compaction.requested.ms` to a timestamp.
+        This is the latest such timestamp whose request has been carried out. After a restart, it
+        begins as the time of the replica's last compaction."""
         self._wanted_ms = self.completed_ms
         self._wanted_end = 0
         self._is_rewritten = False
-        """This is true if a compaction has finished since the operator's last request."""
+        """This is true if the replica has been compacted since an operator last requested a
+        compaction (by setting `compaction.requested.ms`)."""
 
     @property
     def dirty_ratio(self) -> float:
@@ -121,11 +123,11 @@ class CompactedPartition:
             self._carry_out()
 
     def _carry_out(self) -> None:
-        """Act on an operator's request for a compaction: mark the compaction as due, or mark the
-        request as completed if the only records left may not be compacted yet.
+        """Act on an operator's request to compact this partition: mark the compaction as due, or
+        mark the request as completed if the only records left may not be compacted yet.
 
         A requested compaction also rewrites files that are compacted already, which repairs their
-        batches (`filtering`).
+        batches (see the module `filtering`).
         """
         log, found = self.replica.log, self.found
         is_complete = bool(found.sources) and found.sources[-1].end >= self._wanted_end
@@ -170,11 +172,11 @@ class Compactions:
         self._compactor = compactor
         self._manager = manager
         self._unseen: list[PartitionReplica] = []
-        """The current check has yet to examine these replicas. `_seen` collects those of compacted
-        topics that it has examined."""
+        """These replicas have yet to be examined in the current scan for partitions that need
+        compaction. `_seen` collects the examined replicas of compacted topics."""
         self._seen: dict[int, CompactedPartition] = {}
         self._due: list[CompactedPartition] = []
-        """These partitions wait for a compaction, which takes them from the end of the list."""
+        """These partitions wait to be compacted. The last one in the list is compacted next."""
         self._at_work: set[int] = set()
         """The replicas of these Raft groups are being compacted now."""
 
@@ -189,8 +191,9 @@ class Compactions:
             self._look()
 
     def _run(self, replica: PartitionReplica, step: Callable[..., None], *args: object) -> bool:
-        """Run a step for one replica, and return False if it raised an exception. The next check
-        tries again."""
+        """Call `step(*args)` as part of the compaction of `replica`, and return False if it raised
+        an unexpected exception. The work is retried when all replicas are next examined. Corrupt
+        data takes the replica offline."""
 
         def work() -> None:
             with offline_if_damaged(replica.group_handle):
@@ -202,8 +205,9 @@ class Compactions:
         return self._manager.is_steady(replica) and self._manager.disk.has_space_to_roll()
 
     def _look(self) -> None:
-        """Examine the next few partitions, and schedule the rest: thousands at once would delay
-        clients."""
+        """Examine the next few replicas for whether they need compaction, and schedule the rest for
+        later: thousands at once would delay clients. After the last one, start the compactions that
+        are due."""
         now_ms = self._reactor.wall_ms()
         for replica in self._unseen[-LOOK_AT:]:
             if replica.config.compacts and self._is_running(replica):
@@ -273,8 +277,9 @@ class Compactions:
         self._compactor.start(job, partial(self._done, each, job, self._reactor.now_us()))
 
     def _has_read(self, each: CompactedPartition, error: ReadFailed | None) -> None:
-        """Queue the partition again, now that its aborted transactions have been read from disk.
-        After a failed read, it waits for the next check."""
+        """Put a partition back among those that wait for compaction, now that its aborted
+        transactions have been read from disk. If that read failed, the partition waits until all
+        replicas are next examined."""
         self._at_work.remove(each.replica.group)
         if error is None:
             self._due.append(each)

@@ -68,12 +68,13 @@ _FIRST: dict[str, CborSchema] = {
 }
 _INITIAL = tuple_of(**_FIRST)
 _JOINED = tuple_of(**_FIRST, joined_after=Int(0))
-"""Version 2 of the creation record is for replicas that are added to an existing Raft group."""
+"""This is version 2 of the record in the write-ahead log that creates a replica. It is for replicas
+that are added to an existing Raft group."""
 _RESTORED = tuple_of(
     **_FIRST, joined_after=Maybe(Int(0)), restored=tuple_of(start=Int(0), end=Int(0))
 )
-"""Version 3 of the creation record is for partitions of a restored topic. It needs feature level
-7."""
+"""This is version 3 of the record in the write-ahead log that creates a replica. It is for
+partitions of a topic restored from tiered storage, and needs feature level 7."""
 
 
 class Creation(NamedTuple):
@@ -173,18 +174,20 @@ class PostponedReplica(NamedTuple):
 
 
 def was_never_written(known: RecoveredGroup) -> bool:
-    """Return whether the Raft group has neither valid files nor entries in the write-ahead log."""
+    """Return whether a replica that the write-ahead log knows has never stored data: it has no
+    files known to be durable, and no entries in the write-ahead log."""
     return known.checkpoint is None and not known.trusted and not known.last_index
 
 
 class CreationTurns:
     """Creates the replicas of a large topic a few at a time, so that the event loop keeps serving
-    clients. A replica that waits for its turn is simply absent, as if this broker's metadata
-    lagged."""
+    clients. Until a replica is created, the broker behaves as if its metadata did not show the
+    partition yet."""
 
     def __init__(self, engine: Engine, reactor: Reactor, consider: Callable[[int], None]) -> None:
-        """`consider(group)` is called when a waiting Raft group's turn has come. It calls `admits`
-        again if the replica is still wanted."""
+        """Replicas are created a few at a time, and the others are queued. `consider(group)` is
+        called when a Raft group leaves that queue; it must call `admits` again if the replica is
+        still wanted."""
         self._engine = engine
         self._reactor = reactor
         self._consider = consider

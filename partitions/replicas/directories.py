@@ -1,4 +1,5 @@
-"""Syncs partition directories, and finds orphaned ones."""
+"""Syncs the files in partition directories, and finds directories that belong to no replica because
+a crash interrupted their creation or removal."""
 
 from __future__ import annotations
 

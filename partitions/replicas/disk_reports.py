@@ -17,7 +17,8 @@ from raftlog.types import ReplicaId
 def serve_disk_reports(
     rpc: Rpc, engine: Engine, manager: ReplicaManager, client: ControllerClient
 ) -> None:
-    """Register the handler that answers the controller's requests for a disk report."""
+    """Register the RPC handler that tells the controller, on request, how full this broker's disk
+    is and what state its replicas are in."""
 
     def serve(sender: ReplicaId, index: int | None, on_answer: OnAnswer) -> None:
         def answer() -> None:

@@ -38,16 +38,19 @@ TOPIC = "draining"
 MOVES_MAX = threshold(50, tiny=(1, 3))
 """A draining broker runs at most this many leadership transfers at once."""
 LAG_ENTRIES_MAX = 1_000
-"""A replica at most this many entries behind can take over: there are no writes during a transfer,
-so it only needs the entries in flight."""
+"""A broker that hands over its leaderships picks only followers that are at most this many Raft
+entries behind. There are no writes during a transfer, so such a follower only needs the entries in
+flight."""
 BATCH_US = 5_000
-"""Leadership changes within this time are handled together."""
+"""While a broker hands over all its leaderships, it waits up to this long after a leadership or a
+peer has changed, so that it handles several changes together."""
 CATCH_UP_US = 500_000
 """A draining broker checks this often whether a follower has caught up, since no event announces
 that."""
 SEARCH_US = 50
-"""With many Raft groups, the search for leaderships to hand over pauses this long for each group. A
-broker that cannot hand over would otherwise do nothing but search."""
+"""A broker that is handing over its leaderships waits between two scans of its Raft groups, this
+long for each group. With many groups, a broker that cannot hand them over would otherwise do
+nothing but scan."""
 
 
 class Draining:
@@ -62,7 +65,8 @@ class Draining:
         statuses: StatusNotices,
         stalls: Callable[[int], bool] = lambda node: False,
     ) -> None:
-        """`stalls(node)` is true for a broker whose disk would not store a vote in time."""
+        """`me` identifies this broker. `stalls(node)` returns whether that broker's disk is too
+        slow to store a Raft vote in time for an election."""
         self._stalls = stalls
         self._statuses = statuses
         self._reactor = reactor
@@ -73,12 +77,13 @@ class Draining:
         self._connected: set[int] = set()
         self._wanted = False
         self._left: Callable[[], None] | None = None
-        """During a shutdown, this is called when nothing is left to hand over. Otherwise it is
-        None."""
+        """During a shutdown, this callback runs when the broker has no more leaderships that it
+        could transfer to other brokers. At other times it is None."""
         self._backoff = TransferBackoff(reactor)
         self._turns = TransferTurns(self._successor, self._backoff)
         self._loads: dict[ReplicaId, int] = {}
-        """This counts each broker's leaderships as of the last search, plus those handed to it
+        """This counts how many Raft groups each broker leads, so that transferred leaderships can
+        be spread evenly. It is computed when the groups are scanned, and raised with each transfer
         since."""
         self._task = PeriodicTask(reactor, "draining", self._check)
         self._due_us = self._search_us = 0
@@ -153,8 +158,8 @@ class Draining:
             self._task.run()
 
     def _check_soon(self) -> None:
-        """Bring the next check forward to within `BATCH_US`, because a leadership or a peer has
-        changed."""
+        """If this broker is handing over all its leaderships, make it look for possible transfers
+        within `BATCH_US`, because a leadership or a peer's state has changed."""
         if self.active and self._reactor.now_us() + BATCH_US < self._due_us:
             self._check_after(BATCH_US)
 
@@ -172,7 +177,8 @@ class Draining:
         self._check_after(CATCH_UP_US)
 
     def _move(self) -> int:
-        """Start the transfers that are possible; returns the number of pending ones."""
+        """Start the leadership transfers away from this broker that are possible now, and return
+        how many are under way."""
         self._abort_lost(self._turns.moving)
         self._turns.run(self._search, MOVES_MAX)
         return len(self._turns.moving)
@@ -189,7 +195,8 @@ class Draining:
         return led
 
     def _abort_lost(self, led: list[Group]) -> None:
-        """Abort transfers to disconnected replicas, instead of waiting for an election time-out."""
+        """Abort the leadership transfers of the Raft groups `led` whose intended new leader is
+        disconnected or offline, instead of waiting for an election timeout."""
         for group in led:
             successor = group.node.successor
             if successor is not None and not self._engine.reachability.serves(successor, group.id):
@@ -207,7 +214,8 @@ class Draining:
         )
 
     def _load(self) -> dict[ReplicaId, int]:
-        """Count the leaderships of each broker, over the Raft groups that have a replica here."""
+        """Count how many Raft groups each broker leads, among the groups that have a replica on
+        this broker."""
         load: dict[ReplicaId, int] = {}
         for group in self._engine.groups.values():
             leader = group.node.leader
@@ -264,5 +272,6 @@ class Draining:
 
 
 def _nothing() -> None:
-    """Do nothing. This replaces the shutdown callback once that has run, because the broker only
-    keeps handing over leaderships while a callback is set."""
+    """Do nothing. During a shutdown, this replaces the callback that reports that all leaderships
+    are handed over, once that has run: the broker only keeps handing over leaderships while some
+    callback is set."""

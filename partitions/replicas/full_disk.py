@@ -47,20 +47,21 @@ REPLICA_BYTES = 32 * 1024
 """This much space is enough for the directory and the files of an empty replica, or for a new
 segment."""
 _TRIM_BYTES_MAX = 4096
-"""Replicated entries without records, such as a new log start offset, are accepted up to this size
-even on a full disk."""
+"""Even on a full disk, a follower accepts Raft entries without records up to this size, such as one
+that advances the log start offset and so frees space."""
 _STEPS = 32
-"""Bytes that were admitted but are not durable yet are tracked in coarse units: the configured
-minimum of free disk space, divided by this number."""
+"""Writes that were accepted but are not durable yet count as used disk space. They are tracked in
+coarse units, whose size is `log.dirs.free.bytes.min` divided by this number."""
 _CLEARLY_MORE = 8
 """Once writes were refused for lack of disk space, they resume only when the free space exceeds the
 configured minimum by 1/`_CLEARLY_MORE` of that minimum (hysteresis)."""
 _FOLDERS = (PARTITIONS_DIRECTORY, "wal", *STATE_DIRECTORIES.values())
-"""Only these folders of a data directory are watched. Others are not the broker's, and may well be
-full."""
+"""Free space is measured only for these folders of a data directory. Other folders in it do not
+belong to the broker, and may be mount points of file systems that are full."""
 _NEW_REPLICAS, _CLIENTS, _FOLLOWERS, _UPKEEP = 2.0, 1.0, 0.5, 0.25
-"""Each kind of writer stops when the free inodes fall to this multiple of the inode reserve: new
-replicas first, then clients, followers, and last the work that frees space."""
+"""The broker keeps a number of inodes free as a reserve. Each kind of write is refused when the
+free inodes fall to its multiple of that reserve: first the creation of replicas, then clients'
+writes, then replication, and last the work that frees space, such as compaction."""
 
 
 class DiskSpace(NamedTuple):
@@ -69,7 +70,7 @@ class DiskSpace(NamedTuple):
     total: int
     free: int
     minimum: int
-    """With less free space, writes of clients are refused."""
+    """Clients' writes are refused when the file system has fewer free bytes than this."""
 
 
 class DiskGuard:
@@ -116,18 +117,20 @@ class DiskGuard:
         """This is true while the free disk space is down to `log.dirs.free.bytes.min`, so that
         clients' writes are refused."""
         self.on_space: Callable[[], None] = lambda: None
-        """This callback runs every second while the disk is not `full`."""
+        """This callback runs every second while the disk has enough free space to accept replicated
+        entries."""
         self.on_low: Callable[[], None] = lambda: None
-        """This callback runs whenever `low` or `full` changes."""
+        """This callback runs whenever the broker starts or stops refusing clients' writes (`low`)
+        or replicated entries (`full`) for lack of disk space."""
         self.check()
 
     def attach(self, engine: Engine) -> None:
-        """Connect this disk space guard to the Raft engine, from which it learns when admitted
-        writes have become durable."""
+        """Give this object the Raft engine, from which it learns when the writes that it has
+        allowed have become durable, and so show in the measured free space."""
         self._after_durable, self._backlog = engine.after_durable, engine.write_back.backlog
 
     def start(self) -> None:
-        """Start to check every second."""
+        """Measure the free disk space now, and then every second."""
         if boundary_of(self._reactor).run("duty free space", self.check) and not self.full:
             self.on_space()  # it creates logs, so it is outside of the boundary
         self._reactor.call_at(self._reactor.now_us() + CHECK_US, self.start)
@@ -139,7 +142,7 @@ class DiskGuard:
         self.check()
 
     def minimum(self) -> int:
-        """Return the bytes that clients have to leave free."""
+        """Return how many bytes of the disk must stay free for clients' writes to be accepted."""
         return self._free_bytes_min
 
     def space(self, path: str | None = None) -> DiskSpace:
@@ -189,11 +192,11 @@ class DiskGuard:
         return False
 
     def takes_command(self, size: int) -> bool:
-        """Count an entry from the key-value store's leader, or return False if it must wait for
-        space.
+        """Return whether the disk has space for a Raft entry of `size` bytes from the leader of the
+        embedded key-value store, and count the bytes as used if so.
 
-        Other brokers may have admitted the entry's writes. Small entries are accepted for longer,
-        so that keys can still be deleted.
+        The client's write may have been checked only against another broker's disk. Small entries
+        are accepted with less free space than large ones, so that keys can still be deleted.
         """
         if size <= _TRIM_BYTES_MAX:
             return self._allows(size, self.upkeep_floor(), _UPKEEP)
@@ -205,8 +208,9 @@ class DiskGuard:
         return self._free_bytes_min // 4
 
     def takes_message(self, message: Message, size: int, *, is_new: bool) -> bool:
-        """Count a leader's append or snapshot chunk, or return False if it must be dropped for lack
-        of space. `is_new` means that the replica is still being copied to this broker."""
+        """Return whether the disk has space for a leader's Raft append or snapshot chunk of `size`
+        bytes, and count the bytes as used if so. Otherwise the message must be dropped. `is_new`
+        means that the replica is still being copied to this broker."""
         half = self._free_bytes_min // 2
         if not (self.low or is_new) and self._allows(size, half + size, _FOLLOWERS):
             return True
@@ -223,8 +227,9 @@ class DiskGuard:
         return self.takes_replicated(size)
 
     def takes_replicated(self, size: int) -> bool:
-        """Count a follower's entries or a new replica's files, or return False if they must wait
-        for space. The copy in the write-ahead log has to fit too."""
+        """Return whether the disk has space for `size` bytes of replicated entries or of a new
+        replica's files, and count them as used if so. Twice that size has to fit, because entries
+        are also written to the write-ahead log."""
         if not self.full and self._allows(size, self._free_bytes_min // 2 + size, _FOLLOWERS):
             return True
         if self.low and not self._pending_bytes:
@@ -281,7 +286,8 @@ class DiskGuard:
             self._taken_bytes += size  # The last check may have come before the write.
 
     def check(self) -> None:
-        """Read the free space from the file systems, and update `low` and `full`."""
+        """Measure the free space of the data directory's file systems, and decide whether to refuse
+        clients' writes (`low`) and replicated entries (`full`)."""
         try:
             self._paths = self._paths or one_per_volume(self._fs, self._folders)
             volumes = {path: volume_of(self._fs, path) for path in self._paths}

@@ -104,23 +104,31 @@ class DiskUsage(NamedTuple):
 
 
 class DelayHooks(Protocol):
-    """The additional behaviour of a delay topic's replica, which `partitions.delays` implements."""
+    """The callbacks through which a replica gets the behaviour of a delay topic, which holds
+    records until they are due and then delivers them to another topic. `partitions.delays`
+    implements them."""
 
     def rules(self) -> TopicConfig:
-        """Return the settings by which producers' records are validated. They include those of the
-        target topic, to which the records are delivered."""
+        """Return the topic settings against which records produced to a delay topic are validated.
+        A delay topic delivers its records to another topic when they are due, so the result
+        includes that topic's settings."""
 
     def stamp(self, batch: memoryview, writer: PartitionWriter) -> int:
-        """Write the leader's clock into a new batch, and return it. Raises KafkaError if the delay
-        topic keeps too many refused records."""
+        """Write the leader's wall-clock time into a batch that is being appended to a delay topic
+        (which holds records until they are due), and return that time in ms.
+
+        Raises KafkaError if the delay topic already holds too many records that their destination
+        topic has rejected.
+        """
 
     def kept_from(self) -> int:
-        """Return the first offset of the delay topic's partition that retention must keep. If
-        records that the target topic has refused hold retention back, begin to copy them to the end
-        of the log."""
+        """Return the first offset that retention must keep in this partition of a delay topic,
+        which holds records until it has delivered them to a target topic. If records that the
+        target has rejected hold retention back, begin to copy them to the end of the log."""
 
     def close(self) -> None:
-        """Stop the delay topic's work, because the replica was deleted or has gone offline."""
+        """Stop delivering this partition's delayed records, because the replica was deleted or has
+        gone offline."""
 
 
 class Replica(Protocol):
@@ -282,7 +290,11 @@ class Replica(Protocol):
         self, timestamp_ms: int, search: TimeSearch | None = None
     ) -> TimestampedOffset | None:
         """Find the first committed record with a timestamp at or after `timestamp_ms`, or return
-        None. Under `nowait`, pass the same `search` to every retry, since it holds the progress."""
+        None.
+
+        Inside `nowait()`, this raises WouldBlock instead of waiting for the disk. Pass the same
+        `search` to every retry then, since it records how far the search has come.
+        """
 
     def max_timestamp(self, search: TimeSearch | None = None) -> TimestampedOffset | None:
         """Find the committed record with the largest timestamp (KIP-734), or return None."""
@@ -300,31 +312,35 @@ class Replica(Protocol):
 
     @property
     def histories(self) -> list[LogHistory]:
-        """Return the (leader epoch, offset) at which the log begins, and at which it continued
-        after each forced recovery or restore that may have cut off its end."""
+        """Return a (leader epoch, offset) pair for the beginning of the log, and one for each place
+        where the log continued after it may have lost committed records: after a forced recovery
+        from the loss of a majority, or after a restore."""
 
     delay_partition: DelayHooks | None
 
     def close_for(self, duration_us: int) -> None:
-        """Refuse appends for `duration_us`, or until the topic has become a delay topic. This keeps
-        the partition empty, which that conversion requires."""
+        """Refuse appends for `duration_us`, or until the topic has been converted to a delay topic
+        (one that holds records until they are due). Only an empty topic can be converted, and this
+        keeps the partition empty meanwhile."""
 
     def append_delivered(
         self, batches: Sequence[memoryview], on_done: Callable[[AppendOutcome], None]
     ) -> int:
-        """Append the batches that a delay topic delivers to this partition, skipping duplicates.
+        """Append batches that a delay topic (which holds records until they are due) delivers to
+        this partition, skipping duplicates.
 
-        A batch is new if its sequence number is above the last one that this partition has from
-        that source. Return the new last sequence number; `on_done` runs later, when it is
-        committed. Raises KafkaError. A batch with the number 0 is a probe: it can be refused like a
-        new one, but is never appended.
+        A batch is new if its sequence number is above the last one that this partition has from the
+        same sender. Return the new last sequence number; `on_done` runs later, when that batch is
+        committed. Raises KafkaError. A batch with the sequence number 0 only tests whether delivery
+        is possible: it can be refused like a new one, but is never appended.
         """
 
     def append_imported(
         self, batches: Sequence[bytearray], on_done: Callable[[AppendOutcome], None]
     ) -> None:
-        """Append copied batches, which have no producer and continue the log's offsets
-        (`partitions.records.imported`).
+        """Append batches that a restore or a mirror has copied from elsewhere
+        (`partitions.records.imported`). They have no producer id, and their offsets must continue
+        those of the log.
 
         `on_done` runs once, later, when the whole log up to the last of them is committed. Raises
         KafkaError, possibly after some have been appended.

@@ -31,8 +31,8 @@ from raftlog.types import ReplicaId
 
 LOOK_US: Final = 250_000
 PAUSE_PER_GROUP_US: Final = 200
-"""The pause between two checks of the ISR grows by this much for each visited partition, which
-bounds their share of the CPU."""
+"""The broker recomputes its partitions' ISRs periodically. The pause before the next time grows by
+this much for each partition examined, which bounds the CPU share of that work."""
 FIRST_ANSWER_US: Final = 1_000_000
 """A new leader waits this long for a recently reconnected follower to respond, before it takes the
 follower out of the ISR."""
@@ -40,7 +40,8 @@ DEADLINES_MAX: Final = 16
 
 
 class _Deadline(NamedTuple):
-    """A follower stays in the ISR only if it has the entry with this index by `due_us`."""
+    """A follower stays in the ISR only if it has the Raft entry with the index `entry` by the time
+    `due_us`."""
 
     entry: int
     due_us: int
@@ -64,15 +65,16 @@ class IsrTracker:
         self._notices = notices
         self._lag_max_us = lag_max_us
         self._watched: dict[int, dict[int, list[_Deadline]]] = {}
-        """This maps each Raft group in which a connected follower lacks entries to the deadlines of
-        those followers, by broker id."""
+        """This has each Raft group in which a connected follower lacks entries. Its value maps such
+        a follower's broker id to the times by which it must have certain entries to stay in the
+        ISR."""
         self._dormant: set[int] = set()
-        """These Raft groups have a follower that cannot enter the ISR until its broker's connection
-        or announced status changes."""
+        """These Raft groups have a follower that cannot enter the ISR until its broker reconnects
+        or announces a new status (such as that its disk is no longer full)."""
         self._reach_version = self._reach.version
         self._heard: set[tuple[ReplicaId, NodeStatus]] = set()
-        """These peers were responding at the last check, each with the status that it had
-        announced."""
+        """These peers were responding when the ISRs were last computed. Each is paired with the
+        status that it had announced, such as shutting down or having a full disk."""
         self._connected_us: dict[int, int] = {}
         self._looked_us = self._looked_before_us = self._pause_us = 0
         self._task = PeriodicTask(engine.reactor, "in-sync replicas", self._look)
@@ -120,8 +122,9 @@ class IsrTracker:
             self._visit(replica)
 
     def leadership(self, replica: PartitionReplica) -> None:
-        """Compute the ISR of a new leadership before it is announced, or forget the state of a lost
-        one."""
+        """React to this broker gaining or losing a partition's leadership. A new leader computes
+        the ISR before its leadership is announced to other brokers; a former leader forgets what it
+        tracked about its followers."""
         self._watched.pop(replica.group, None)
         self._dormant.discard(replica.group)
         if replica.is_leader:
@@ -180,7 +183,7 @@ class IsrTracker:
         progress: Progress,
     ) -> bool:
         """Return whether a follower lags little enough to be in the ISR. If it lacks committed
-        entries, record the deadlines by which it must have them, for the following checks."""
+        entries, also record the times by which it must have them, for later calls."""
         if progress.match >= group.node.commit:
             return True
         follower, now_us = progress.replica, engine.reactor.now_us()
@@ -208,7 +211,9 @@ class IsrTracker:
     def _unmet(
         self, deadlines: list[_Deadline], group: Group, progress: Progress, now_us: int
     ) -> list[_Deadline]:
-        """Drop the deadlines that a follower has met, and add one for the present commit."""
+        """Return a follower's `deadlines` (Raft entries that it must have by certain times to stay
+        in the ISR) without those that it has met. A deadline for the current commit index is added,
+        unless the last one is very recent."""
         unmet = [each for each in deadlines if each.entry > progress.match]
         due_us = now_us + self._lag_max_us
         if not unmet or due_us - unmet[-1].due_us >= self._lag_max_us // DEADLINES_MAX:

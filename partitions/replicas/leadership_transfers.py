@@ -22,8 +22,8 @@ from raftlog.types import ReplicaId
 
 HAND_OVER = "hand_over"
 MOVES_PER_CALL_MAX = 1_000
-"""One call requests at most this many transfers. That bounds the size of the messages, and the work
-in one pass of the event loop."""
+"""One RPC to a broker requests at most this many leadership transfers. That bounds the size of the
+messages, and the work in one iteration of the event loop."""
 CALL_TIMEOUT_US = 5_000_000
 
 
@@ -41,19 +41,21 @@ _RESULTS = Items(tuple_of(error=Maybe(TEXT), message=Maybe(TEXT)), MOVES_PER_CAL
 
 
 class Refusal(NamedTuple):
-    """The reason why a transfer was not started."""
+    """The reason why a requested leadership transfer was not started, as a Kafka error code and a
+    message."""
 
     error: ErrorCode
     message: str
 
 
 Begun = tuple[Refusal | None, ...]
-"""This has a result for each requested transfer, in order: None if it was started, or else the
-refusal."""
+"""This type has a result for each requested leadership transfer, in order: None if it was started,
+or else the reason why not."""
 
 
 class LeadershipTransfers:
-    """Sends transfer requests to leaders, and handles those for this broker."""
+    """Asks other brokers to transfer the leaderships of given partitions, and carries out such
+    requests for the partitions that this broker leads."""
 
     def __init__(self, rpc: Rpc, engine: Engine, replicas: Mapping[int, PartitionReplica]) -> None:
         """`replicas` are this broker's replicas, by group."""

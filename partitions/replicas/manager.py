@@ -88,10 +88,12 @@ class ReplicaSettings(NamedTuple):
     directory: str = "log.dirs"
     """The data directory's name, for messages."""
     free_bytes_min: int = 0
-    """This much space is kept free on the data directory's disk; see `full_disk`."""
+    """Clients' writes are refused when the data directory's disk has fewer free bytes than this
+    (`log.dirs.free.bytes.min`)."""
     producer_expiration_ms: int = 24 * 3600 * 1000
     rebalance_interval_us: int = 0
-    """Leaderships return to their preferred replicas at this interval; 0 disables that."""
+    """At this interval, the broker transfers the leaderships that it holds to their partitions'
+    preferred replicas. 0 disables that."""
     catch_up: CatchUpSettings = CatchUpSettings()
     table_cache_bytes: int = CACHE_BYTES
     reads: ReadLimits = ReadLimits()
@@ -187,10 +189,11 @@ class ReplicaManager:
         self.on_assignment: Callable[[PartitionReplica, Partition | None], None] = (
             lambda replica, partition: None
         )
-        """This callback runs when the assignment of a partition that is led here has changed, and
-        after every call of `on_leadership`."""
+        """This callback runs when the replica assignment of a partition that this broker leads has
+        changed, and whenever the broker gains or loses a partition's leadership."""
         self.on_delay_replica: Callable[[PartitionReplica], None] = lambda replica: None
-        """This callback runs for each running replica of a delay topic, possibly more than once."""
+        """This callback runs for each running replica of a delay topic (a topic that holds records
+        until they are due), possibly more than once."""
         self._is_current, self._was_current = is_current, False
         self._removing: Counter[int] = Counter()
         """This counts the pending deletions of each Raft group's directory. The group's replica
@@ -207,10 +210,12 @@ class ReplicaManager:
         return self._by_partition.get((topic_id, partition))
 
     def is_offline(self, group: int, replica: ReplicaId | None = None) -> bool:
-        """Is the partition's replica on `replica` (None: on this broker) offline?
+        """Return whether a replica of the Raft group `group` is offline: `replica`, or by default
+        this broker's own.
 
-        For the leader, replicas that are not members of the group are offline, too: some of the
-        assignment may not be members yet, or no longer (after a forced recovery).
+        If this broker leads the group, a replica that is not a member of it counts as offline too.
+        An assigned replica may not have been added yet, or a forced recovery from the loss of a
+        majority may have removed it.
         """
         led = self.replicas.get(group)
         if replica is not None and led is not None and led.is_leader:
@@ -224,8 +229,8 @@ class ReplicaManager:
         return self._engine.reachability.hears(replica)
 
     def unheard(self, groups: Iterable[int], now_us: int) -> set[int]:
-        """Return those of the led `groups` whose followers have been silent for so long that they
-        may have elected another leader."""
+        """Return those of `groups` (ids of Raft groups that this broker leads) whose followers have
+        been silent for so long that they may have elected another leader."""
         reach, running = self._engine.reachability, self.replicas
         if reach.hears_all(now_us):
             return set()
@@ -278,7 +283,8 @@ class ReplicaManager:
 
     @property
     def disk(self) -> DiskGuard:
-        """The guard that tracks the disk's free space, and refuses writes when it runs out."""
+        """The `DiskGuard`, which tracks the free space of this broker's disk and refuses writes
+        before it is full."""
         return self._guard
 
     def _has_space(self, group: Group, message: Message, size: int) -> bool:
@@ -312,7 +318,8 @@ class ReplicaManager:
 
     @contextmanager
     def starting(self, logged: Callable[[str], TopicConfig]) -> Iterator[None]:
-        """Enclose the opening of all Raft groups when the broker starts.
+        """Return a context manager inside which a starting broker opens its partitions' logs and
+        replays the write-ahead log.
 
         `logged(topic)` returns a topic's settings as far as the metadata log has been replayed; see
         `metadata.cluster.logged_settings`.
@@ -394,7 +401,8 @@ class ReplicaManager:
             self.lost(group, str(error))
 
     def lost(self, group: int, reason: str) -> None:
-        """Take a replica offline whose log the replay of the write-ahead log cannot complete."""
+        """Take this broker's replica of the Raft group offline during start-up, because replaying
+        the write-ahead log cannot restore all of its entries."""
         if group not in self.offline:
             replica = self._opened[group]
             replica.log.close()
@@ -457,8 +465,9 @@ class ReplicaManager:
 
     @property
     def has_leader_clock(self) -> bool:
-        """Whether the cluster's feature level allows entries with the leader's clock, and times in
-        `.raft` sidecar files."""
+        """Whether the cluster's feature level allows two newer storage formats: Raft entries that
+        record the leader's wall-clock time, and timestamps in the `.raft` file that accompanies
+        each segment."""
         return self._image().feature_level >= LEADER_CLOCK
 
     # --- image
@@ -482,7 +491,8 @@ class ReplicaManager:
             self._configure(image, name)
 
     def reconfigure(self, image: MetadataImage, settings: ReplicaSettings) -> None:
-        """Apply this broker's changed settings, which include the defaults of all topics."""
+        """Apply changed broker settings to the replica manager and to every topic, since they
+        include the defaults of topic settings."""
         self._settings = settings
         self._files.tables.limit_bytes = settings.table_cache_bytes
         self._guard.set_minimum(settings.free_bytes_min)
@@ -580,9 +590,9 @@ class ReplicaManager:
             self.remover.add_directory(offline.path, partial(self._restart, offline))
 
     def _restart(self, offline: OfflineReplica) -> None:
-        """Create an empty replica in place of one whose files were deleted, because it was ahead of
-        a cluster restored from disk snapshots. The new replica does not vote before it has an entry
-        of the present leader."""
+        """Create an empty replica in place of `offline`, whose files were deleted because it had
+        entries that the cluster lost when it was restored from disk snapshots. The new replica does
+        not vote before it has received a log entry from the present leader."""
         group, wal = offline.group, self._engine.wal
         if self.offline.get(group) is not offline:
             return  # deleted in the meantime
@@ -626,8 +636,9 @@ class ReplicaManager:
         return None if found is None else found[2].replicas[0]
 
     def _create(self, group: int, wanted: PostponedReplica) -> bool:
-        """Create a replica's files, and start it when its creation is durable. Return False if the
-        replica is postponed because of the disk."""
+        """Create the files of a new replica, and start its Raft group once the creation is durable.
+        Return False if that has to be postponed, for example because the disk is full or not
+        mounted."""
         creation, config, hard_state = wanted
         if self.is_unmounted:
             self._postpone(group, wanted, _UNMOUNTED)
@@ -699,9 +710,12 @@ class ReplicaManager:
         self._open_delay_topic(replica)
 
     def _open_delay_topic(self, replica: PartitionReplica) -> None:
-        """If the replica belongs to a delay topic, start indexing and delivering its records, but
-        only once this broker's metadata has caught up. Outdated metadata may name a former target
-        topic, or a former delay topic of the same name."""
+        """If the replica belongs to a delay topic (which holds records until they are due, and then
+        delivers them to a target topic), start indexing and delivering its records.
+
+        Nothing happens until this broker's metadata has caught up. Outdated metadata may name a
+        former target topic, or a former delay topic of the same name.
+        """
         if replica.config.kind is DELAY_TOPIC and self._was_current:
             self.on_delay_replica(replica)
 

@@ -41,13 +41,15 @@ def with_reachable_minimum(config: TopicConfig, topic: Topic | None) -> TopicCon
 
 
 class Isr(Protocol):
-    """The in-sync replicas of the groups that are led here."""
+    """The interface through which the enforcement of `min.insync.replicas` reads and shrinks the
+    ISRs of the partitions that this broker leads."""
 
     def members(self, group: Group) -> list[ReplicaId]:
         """Return the voters that are in sync now, including the leader."""
 
     def expel_lacking(self, group: Group, index: int) -> None:
-        """Take the followers that lack the overdue entry `index` out of the ISR."""
+        """Remove from the ISR the followers that still lack the Raft entry `index`, after a write
+        has waited too long for them."""
 
 
 class InsyncGate:

@@ -37,8 +37,9 @@ def mark_mounted(fs: FileSystem) -> None:
 
 
 def is_unmounted(fs: FileSystem, replicas: Known) -> bool:
-    """Return whether the partitions' disk seems unmounted: the folder has no partition, although a
-    marker or a checkpoint shows that it had durable contents."""
+    """Return whether the disk for the `partitions` folder seems not to be mounted. That is so if
+    the folder has no partition directory, although a marker file beside it, or a replica's
+    checkpoint in the write-ahead log, shows that it had durable contents."""
     if partition_directories(PartitionFileSystem(fs)):
         return False
     lacks_marker = fs.exists(OUTER_MARKER) and not fs.exists(INNER_MARKER)

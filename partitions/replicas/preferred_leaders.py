@@ -33,19 +33,20 @@ from raftlog.types import ReplicaId, Role
 log = structlog.get_logger()
 
 MOVES_PER_CHECK_MAX = threshold(100, tiny=(1,))
-"""At most this many transfers to preferred replicas run at once."""
+"""A broker runs at most this many leadership transfers to preferred replicas at once."""
 MORE_US = 250_000
-"""The next check follows after this short time if more leaderships have to move than are allowed at
-once."""
+"""If more leaderships have to move to preferred replicas than may move at once, the broker starts
+further transfers after this delay, instead of waiting for the whole rebalance interval."""
 RETURN_US = 1_000_000
-"""After a broker has connected, the leaderships that should return to it are checked at this
-interval."""
+"""After another broker has connected, this broker looks at this interval for leaderships to
+transfer to it, as their preferred replica."""
 SETTLE_US = threshold(20_000_000, tiny=(1000000,))
-"""The frequent checks for a reconnected broker continue this long after its last partition was
-returned, because more elections may follow."""
+"""After a broker has reconnected, this one frequently looks for leaderships to give back to it.
+That continues for this long after the last one was found, because more elections may follow."""
 SCAN_US = 200
-"""The search for leaderships to return pauses this long for each partition of the broker. A start
-takes longer with more partitions, so searching at a fixed interval would have quadratic cost."""
+"""Between two scans for leaderships to transfer to preferred replicas, the broker waits this long
+for each partition that it has. Starting a broker takes longer with more partitions, so scanning at
+a fixed interval meanwhile would have quadratic cost."""
 LAG_ENTRIES_MAX = 64
 """A leadership is transferred to the preferred replica only if that is at most this many entries
 behind, so that the appends in flight let it catch up."""
@@ -65,8 +66,9 @@ class PreferredLeaders:
         preferred: Callable[[int], ReplicaId | None],
         interval_us: int,
     ) -> None:
-        """`groups` returns the partitions' groups of this broker, `preferred` the first replica in
-        a group's assignment; an interval of 0 disables the checks."""
+        """`groups()` returns the Raft groups of this broker's partitions, and `preferred(group_id)`
+        the first replica in a partition's assignment. Leaderships are transferred to preferred
+        replicas every `interval_us`; 0 disables that."""
         self._engine = engine
         self._reactor = reactor
         self._groups = groups
@@ -78,33 +80,37 @@ class PreferredLeaders:
         self._periodic_turns = TransferTurns(self._successor, self._backoff)
         self._return_turns = TransferTurns(self._successor, self._backoff)
         self._receivers: list[ReplicaId] = []
-        """At the last check, these reconnected brokers were ready to get their leaderships back."""
+        """These reconnected brokers were ready to take back the leaderships for which they are the
+        preferred replica, when that was last evaluated."""
         self._returned: dict[ReplicaId, int] = {}
         """This maps each broker that may not have its leaderships back yet to the time when it
         connected."""
         self._settled_us = 0
         self._owed: dict[ReplicaId | None, list[Group]] = {}
-        """This maps each preferred replica to the Raft groups that prefer it, but that this broker
-        leads or may lead soon. It is rebuilt by each scan of the partitions."""
+        """This maps each preferred replica to the Raft groups that it should lead, but that this
+        broker leads or may lead soon. It is rebuilt each time the broker scans its partitions for
+        such groups."""
         self._scan_us = 0
         self._leaderless = 0
-        """The number of groups without a leader at the last search."""
+        """This many Raft groups had no leader when the broker last scanned its partitions."""
         self._is_electing = False
-        """This is true during a wave of elections, in which no leaderships are returned to
-        preferred replicas: many Raft groups have no leader, and their number is falling. It has to
-        fall, so that groups that stay leaderless do not block transfers for ever."""
+        """This is true while many Raft groups are electing leaders: many have no leader, and their
+        number is falling. No leaderships are transferred to preferred replicas meanwhile. The
+        number has to fall, so that groups that stay leaderless do not block transfers for ever."""
         self._first_led: dict[Group, int] = {}
-        """This maps each new partition that this broker leads, but that prefers another, to the
-        time of the election."""
+        """This maps each new partition that this broker leads, although its preferred replica is on
+        another broker, to the time when this broker was elected."""
         self._returns = PeriodicTask(reactor, "preferred leaders", self._check_returned)
 
     def start(self) -> None:
-        """Start to check periodically, the first time after one interval."""
+        """Begin to transfer leaderships to their preferred replicas periodically. The first time is
+        one rebalance interval from now."""
         self._started = True
         self._after(self._interval_us)
 
     def set_interval(self, interval_us: int) -> None:
-        """Change the interval between checks. The next check comes one new interval from now."""
+        """Change how often leaderships are transferred to their preferred replicas. The next time
+        is one new interval from now."""
         if interval_us == self._interval_us:
             return
         self._interval_us = interval_us
@@ -120,7 +126,8 @@ class PreferredLeaders:
         self._after(self._interval_us if self.check() < MOVES_PER_CHECK_MAX else MORE_US)
 
     def check(self) -> int:
-        """Start the necessary transfers, up to the limit; returns the number under way."""
+        """Start transferring leaderships to their preferred replicas, at most `MOVES_PER_CHECK_MAX`
+        at once, and return how many transfers are under way."""
         return _transfer(self._periodic_turns, lambda: list(self._groups()))
 
     def connected(self, replica: ReplicaId) -> None:
@@ -143,7 +150,8 @@ class PreferredLeaders:
                 self._returns.after(RETURN_US)
 
     def campaign(self) -> None:
-        """Start elections in the groups that have no leader and prefer this broker."""
+        """Start an election in each Raft group that has no leader and whose preferred replica is on
+        this broker. A broker that is giving up its leaderships starts none."""
         me, now_us = self._engine.me, self._reactor.now_us()
         if self._engine.reachability.drains(me.node):
             return
@@ -157,9 +165,9 @@ class PreferredLeaders:
         return self._preferred(group.id) or next(iter(group.node.configuration.voters), None)
 
     def _check_returned(self) -> None:
-        """Transfer leaderships to preferred replicas ahead of the periodic check, for brokers that
-        have just reconnected and for new partitions. This reschedules itself until none is left, or
-        until the periodic check takes over."""
+        """Transfer leaderships to preferred replicas without waiting for the regular rebalance
+        interval, for brokers that have just reconnected and for new partitions. This reschedules
+        itself until no such leadership is left, or until that interval has passed."""
         now_us = self._reactor.now_us()
         if self._returned and now_us >= self._scan_us:
             self._scan(now_us)

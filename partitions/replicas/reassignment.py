@@ -47,7 +47,8 @@ log = structlog.get_logger()
 
 HAS_JOINED = "has_joined"
 QUESTIONS_MAX = 1_000
-"""One `has_joined` call asks about at most this many partitions."""
+"""One RPC that asks a broker whether it has created its replicas for reassignments (`has_joined`)
+covers at most this many partitions."""
 TIMEOUT_US = 5_000_000
 PAUSE_MIN_US, PAUSE_MAX_US = 20_000, 1_000_000
 """A step of a reassignment that was not possible is retried after a pause, which doubles between
@@ -59,7 +60,8 @@ _ANSWERS = Items(BOOL, QUESTIONS_MAX)
 
 
 class _Question(NamedTuple):
-    """A leader's question whether broker `node` has created its replica for this assignment."""
+    """A query from a partition's leader to broker `node`: has it created its replica for this epoch
+    of the partition's assignment? `done` gets the answer."""
 
     node: int
     group: int
@@ -74,8 +76,8 @@ def _answer(questions: Sequence[_Question], answer: RpcAnswer) -> None:
 
 
 class Reassignments:
-    """Runs the reassignments of the partitions that are led here, and answers other leaders'
-    `has_joined` calls."""
+    """Runs the reassignments of the partitions that this broker leads. It also answers other
+    leaders that ask whether this broker has created its replicas for their reassignments."""
 
     def __init__(
         self,
@@ -93,8 +95,8 @@ class Reassignments:
         self._manager = manager
         self._moves: dict[int, _Move] = {}
         self._questions: dict[int, list[_Question]] = {}
-        """These `has_joined` questions, by broker, are sent together at the end of the event loop's
-        pass."""
+        """These are the unsent queries whether a broker has created its replica for a reassignment,
+        by that broker's id. They are sent together at the end of the event loop's iteration."""
         manager.on_assignment = self._update
         rpc.serve(HAS_JOINED, _QUESTIONS, self._serve_has_joined)
 
@@ -145,10 +147,12 @@ class _Move:
         self._transfers = TransferBackoff(shared.reactor)
         self._timer: Timer | None = None
         self._task = PeriodicTask(shared.reactor, "reassignment", self._check)
-        """This task starts the reassignment over after a step has raised an exception."""
+        """This task starts the partition's reassignment over if it has failed with an unexpected
+        exception."""
         self._asked: set[ReplicaId] = set()
         self._joined: set[ReplicaId] = set()
-        """These future members have confirmed that they have created their replica."""
+        """The brokers of these replicas, which the reassignment is to add to the Raft group, have
+        confirmed that they have created them."""
         self._steps = Reconfiguration(
             shared.reactor, lambda: replica.group_handle, self._has_members
         )
@@ -174,7 +178,8 @@ class _Move:
             self._shared.catch_up(self._task.later(checked))
 
     def stop(self) -> None:
-        """Abandon the reassignment, because the leadership is lost or the target has changed."""
+        """Abandon the partition's reassignment, because this broker has lost the leadership or the
+        wanted list of replicas has changed."""
         self._stopped = True
         self._steps.want(())
 
@@ -187,8 +192,8 @@ class _Move:
         self._timer = reactor.call_at(reactor.now_us() + self._backoff.next(), call)
 
     def _missing(self) -> Iterator[ReplicaId]:
-        """Yield the replicas that have to be added, and whose brokers have not confirmed them
-        yet."""
+        """Yield the replicas that the reassignment has to add to the Raft group, and whose brokers
+        have not yet confirmed that they have created them."""
         members = members_of(self._replica.group_handle.node.configuration)
         for each in self.partition.replicas:
             if each not in members and each not in self._joined:

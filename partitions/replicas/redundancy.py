@@ -26,7 +26,8 @@ from raftlog.types import METADATA_GROUP, ReplicaId, Role
 ASK_US: Final = 2_000_000
 OPERATION: Final = "redundancy"
 QUORUMS: Final = {METADATA_GROUP: "__cluster_metadata", STORE_GROUP: "__store"}
-"""Reports show the two Raft groups that are not partitions under these topic names."""
+"""The Raft groups of the cluster metadata and of the embedded key-value store are not partitions.
+Reports about lagging or endangered partitions show them under these topic names."""
 NODES_MAX: Final = 256
 _NODES: Final = Items(Int(0), NODES_MAX)
 _GROUPS_MAX: Final = 500_000
@@ -35,8 +36,9 @@ _ANSWER: Final = tuple_of(
     waiting=Items(tuple_of(group=Int(0), behind=_NODES), _GROUPS_MAX),
     too_few=Items(Int(0), _GROUPS_MAX),
 )
-"""A leader's answer lists the Raft groups that can spare the given brokers, those that cannot yet,
-and those that never can."""
+"""This is the format of a broker's reply when asked whether certain brokers may stop. It sorts the
+Raft groups that it leads into those that stay writable without them, those that will once other
+replicas catch up, and those that have too few replicas."""
 
 
 class RiskCause(Enum):
@@ -53,7 +55,8 @@ class RiskCause(Enum):
 
 
 class StopRisk(NamedTuple):
-    """A partition or a quorum that may become unable to take writes if the broker stops."""
+    """A Raft group (of a partition, the metadata or the key-value store) that may become unable to
+    take writes if a given broker stops, with the reason."""
 
     topic: str
     partition: int
@@ -63,7 +66,7 @@ class StopRisk(NamedTuple):
     behind: tuple[int, ...] = ()
     """These brokers respond, but their replicas of the partition are not in sync."""
     stopping: tuple[int, ...] = ()
-    """These brokers hold the controller's reservation for stopping, so they may stop at any
+    """The controller has already given these brokers permission to stop, so they may stop at any
     moment."""
     leaving: tuple[int, ...] = ()
     """These brokers have other replicas of the partition, and are shutting down."""
@@ -88,7 +91,8 @@ class StopRisk(NamedTuple):
 
 
 class Lag(NamedTuple):
-    """A partition or a quorum with replicas that are not in sync."""
+    """A Raft group (of a partition, the metadata or the key-value store) with replicas that are not
+    in sync."""
 
     topic: str
     partition: int
@@ -137,11 +141,11 @@ class Redundancy:
         *,
         machine: Collection[int] = (),
     ) -> None:
-        """Call `on_done` with the partitions and quorums that may take no writes once the brokers
-        `nodes` have stopped.
+        """Call `on_done` with the Raft groups (of partitions, the metadata or the key-value store)
+        that may take no writes once the brokers `nodes` have stopped.
 
-        `machine` names those of them that cannot stop one at a time. By default, that is all of
-        them.
+        `machine` names those of `nodes` that can only be stopped together, because they run on one
+        machine. By default, that is all of them.
         """
         brokers = sorted(self._image().brokers)
         answers: dict[int, RpcAnswer] = {}
@@ -182,10 +186,12 @@ class Redundancy:
         on_answer(RpcAnswer([safe, waiting, too_few]))
 
     def _missed(self, group: Group, minimum: int, nodes: Collection[int]) -> list[int] | None:
-        """Return the brokers that have to catch up before the Raft group can spare `nodes`.
+        """Return the brokers that have to catch up or recover before the Raft group stays writable
+        without the brokers `nodes`. `minimum` is its `min.insync.replicas`.
 
-        An empty list means that it can now, and None that it never can. During a change of members,
-        both the old and the new voters need their majority.
+        An empty list means that `nodes` can stop now, and None that too few replicas would be left
+        in any case. During a membership change, both the old and the new voters need their
+        majority.
         """
         configuration = group.node.configuration
         for voters in (configuration.voters, configuration.outgoing):
@@ -256,8 +262,9 @@ class Redundancy:
     def _needed_among(
         self, silent: Set[int], image: MetadataImage, group: int, nodes: Collection[int]
     ) -> list[int]:
-        """Return the `silent` brokers that the Raft group needs for its majority once `nodes` have
-        stopped. Its leader takes some seconds to notice that a broker has frozen."""
+        """Return those of the unresponsive brokers `silent` that the Raft group needs for its
+        majority once the brokers `nodes` have stopped. The group's leader may still count on them,
+        since it takes some seconds to notice that a broker has frozen."""
         voters = self._voters(image, group)
         staying = {each.node for each in voters if each.node not in nodes}
         is_needed = len(staying) < len(voters) and 2 * len(staying - silent) <= len(voters)
@@ -271,8 +278,9 @@ class Redundancy:
         return ()
 
     def _explained(self, risk: StopRisk, missed: list[int], up: Set[int]) -> StopRisk:
-        """Add to a risk why each `missed` broker is unreliable. Leaders only name these brokers,
-        but each has announced its status to all others."""
+        """Return `risk` with the brokers `missed` sorted by why a Raft group cannot rely on them:
+        down, lagging, shutting down, or unable to write to disk. The group's leader only names
+        these brokers, but each has announced its own status to all others."""
         statuses = {node: self._engine.reachability.status(node) for node in missed if node in up}
         unwell = {node: status for node, status in statuses.items() if status != WELL}
         return risk._replace(
@@ -283,7 +291,8 @@ class Redundancy:
         )
 
     def _holders(self, image: MetadataImage) -> Iterator[tuple[int, set[int]]]:
-        """Yield each Raft group with the brokers that vote in it or are about to."""
+        """Yield the id of each Raft group, with the ids of the brokers that are its voters or are
+        about to become voters."""
         for number in QUORUMS:
             if (group := self._engine.groups.get(number)) is not None:
                 members = group.node.configuration

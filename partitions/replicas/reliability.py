@@ -1,7 +1,9 @@
-"""Decides whether a leader can rely on a replica.
+"""Decides whether a Raft leader can rely on a replica: it must be connected, online, able to write
+to its disk, not shutting down, and not far behind.
 
-The ISR, health, the metrics, `can-stop`, leader transfers and the balancer all ask `find_flaw`.
-They only differ in the lag that they allow. No commit depends on the answer.
+The ISR, health reports, the metrics, the `can-stop` command, leadership transfers and automatic
+replica balancing all ask `find_flaw`. They only differ in the lag that they allow. No commit
+depends on the answer.
 """
 
 from __future__ import annotations
@@ -15,7 +17,8 @@ from raftlog.engine import Engine, Group
 from raftlog.types import METADATA_GROUP, ReplicaId
 
 LAG_MAX_US: Final = 2_000_000
-"""`is_recent` accepts a follower that was fully caught up at most this long ago."""
+"""For health reports and for deciding whether a broker can stop, a follower counts as in sync if it
+was fully caught up at most this long ago."""
 
 LagLimit = Callable[[Engine, Group, Progress], bool]
 """A lag limit is a function that tells whether a follower is close enough to its leader."""
@@ -34,7 +37,8 @@ class Flaw(Enum):
 
 def is_recent(engine: Engine, group: Group, progress: Progress) -> bool:
     """Return whether a follower has all committed entries, or was caught up within `LAG_MAX_US`.
-    Health, `can-stop` and the balancer use this lag limit."""
+    This is what "in sync" means for health reports, for deciding whether a broker can stop, and for
+    automatic replica balancing."""
     if progress.state is not ProgressState.REPLICATE:
         return False
     lately_us = max(0, engine.reactor.now_us() - LAG_MAX_US)
@@ -50,13 +54,14 @@ def find_flaw(
     *,
     needs_space: bool = True,
 ) -> Flaw | None:
-    """Return why the Raft group's leader cannot rely on `replica`, or None if it can.
+    """Return why the Raft group's leader cannot rely on `replica`, for example because it is
+    disconnected or lags, or None if it can.
 
-    `replica` may be the leader's own. The lag limit `is_close` is consulted only if there is no
-    other flaw.
+    `replica` may be the leader's own. `is_close` decides whether a follower lags little enough, and
+    is called only if nothing else is wrong.
 
-    A full disk still stores votes and changes of members, which are all that a caller without
-    `needs_space` wants of it. It also stores the metadata.
+    Without `needs_space`, a full disk is no objection, since it still stores votes and membership
+    changes. Nor is it for the metadata quorum, whose entries are stored even then.
     """
     reach = engine.reachability
     if not reach.hears(replica):

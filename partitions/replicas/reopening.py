@@ -1,4 +1,5 @@
-"""Opens the logs of offline partitions at a start, for `raftlog.engine.returning`."""
+"""Opens the logs of offline partition replicas when a broker starts, so that
+`raftlog.engine.returning` can decide whether they are intact and may return to service."""
 
 from __future__ import annotations
 
@@ -24,8 +25,9 @@ _BASE = re.compile(r"/(\d{20})\.")
 
 
 class PartitionReopener:
-    """Gives `raftlog.engine.returning` access to the logs of offline partitions, as a
-    `Reopener`."""
+    """Opens and verifies the logs of this broker's offline partition replicas at start-up, so that
+    `raftlog.engine.returning` can decide whether they may return to service. It implements that
+    module's `Reopener`."""
 
     def __init__(
         self,
@@ -42,8 +44,8 @@ class PartitionReopener:
         """Raise Inaccessible if the directories of all partitions are missing, as with an unmounted
         disk.
 
-        Logs without a checkpoint would otherwise be created again below the mount point, and
-        mounting the disk would hide them.
+        The broker would otherwise create new logs in the empty mount point for partitions that have
+        no checkpoint yet, and mounting the disk would hide those logs.
         """
         if self.is_unmounted:
             raise Inaccessible(
@@ -52,8 +54,9 @@ class PartitionReopener:
             )
 
     def path(self, group: int, known: RecoveredGroup) -> str:
-        """Return the directory of a Raft group's replica. Raises CorruptLog if a forced recovery
-        has retired the replica, or if its disk is not mounted."""
+        """Return the directory of a Raft group's replica. Raises CorruptLog if the replica's disk
+        is not mounted, or if a forced recovery from the loss of a majority has excluded the replica
+        for good."""
         creation = Creation.decode(known.creation)
         if (
             known.offline
@@ -66,8 +69,12 @@ class PartitionReopener:
 
     @cached_property
     def _retired(self) -> set[str]:
-        """The partitions whose replicas a forced recovery has retired, according to `recovery.log`.
-        Earlier releases did not mark a replica as retired if it was offline already."""
+        """The partitions, as `topic:partition`, whose replicas on this broker must never run again,
+        because a forced recovery from the loss of a majority has excluded them.
+
+        They are read from the file `recovery.log`, since earlier releases did not mark such a
+        replica if it was offline already.
+        """
         if not self.fs.exists(RECOVERY_LOG):
             return set()
         with closing(self.fs.open(RECOVERY_LOG)) as file:
@@ -79,18 +86,18 @@ class PartitionReopener:
         return names
 
     def reopen(self, fs: FileSystem, group: int, known: RecoveredGroup, *, whole: bool) -> GroupLog:
-        """Open a partition's log on `fs` at its checkpoint, or with `whole` up to its last intact
-        entry."""
+        """Open an offline partition's log on `fs`, up to its checkpoint (the last position recorded
+        as durable), or with `whole` up to its last intact entry."""
         creation = Creation.decode(known.creation)
         config = self._config(creation.topic)
         files = FileCache(fs, FileLimits(pinned=OPEN_FILES_MAX))
         return creation.open_log(fs, group, known, config, files, whole=whole)
 
     def verify(self, log: GroupLog, reason: str) -> None:
-        """Read the whole log, and raise CorruptLog if it is damaged.
+        """Read an offline replica's whole log, and raise CorruptLog if it is damaged.
 
-        The file that `reason` names is read first, so that not every start reads a large log only
-        to find the same damage.
+        `reason` says why the replica went offline. If it names a file, that file is read first, so
+        that not every start reads a large log only to find the same damage.
         """
         assert isinstance(log, PartitionLog)
         if named := _BASE.search(reason):

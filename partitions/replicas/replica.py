@@ -142,8 +142,9 @@ class PartitionReplica:
         self.delay_partition: DelayHooks | None = None
         self.group_handle: Group
         self._admitted: tuple[PartitionWriter, ...] = ()
-        """These kinds of writers are known to be allowed to append, given the topic's kind and
-        state. They skip that check until either changes."""
+        """This caches the kinds of writers (such as producers or coordinators) that were found to
+        be allowed to append. It holds until the topic's kind (such as internal) or state (such as
+        being restored) changes."""
         self._closed_until_us = 0
         self._reactor = reactor
         self._insync = insync
@@ -169,8 +170,9 @@ class PartitionReplica:
         return [node for index, node in held if self._end_at(index) >= offset]
 
     def _end_at(self, index: int) -> int:
-        """Return the end offset of a follower's log whose last entry is `index`, or NO_OFFSET if
-        that is far behind this log."""
+        """Return the Kafka log end offset of a follower whose last Raft entry is `index`. Return
+        NO_OFFSET if that entry is so old that it is deleted here, or would have to be read from
+        disk."""
         try:
             with self.log.nowait():
                 return self.log.end_offset(index)
@@ -211,9 +213,13 @@ class PartitionReplica:
 
     @property
     def state(self) -> TopicState:
-        """The topic's state, which decides who may append. It is taken from the topic's settings,
-        with two exceptions: it is CLOSING or OPENING while the topic is being converted to a delay
-        topic, and OPEN once this replica has finished its restore."""
+        """The topic's lifecycle state, such as open or being restored, which decides who may
+        append.
+
+        It is taken from the topic's settings, with two exceptions. It is CLOSING or OPENING while
+        the topic is being converted to a delay topic (which holds records until they are due). And
+        in a topic that is being restored, it is OPEN once this replica has finished its part.
+        """
         if self.delay_partition is None:
             if self.config.kind is DELAY_TOPIC:
                 return OPENING
@@ -223,8 +229,9 @@ class PartitionReplica:
         return OPEN if state is RESTORING and not self.log.is_restoring else state
 
     def kept_from(self) -> int:
-        """Return the first offset that retention must keep, according to the topic's kind and
-        state."""
+        """Return the first offset that retention must keep. It is 0 if the topic currently allows
+        no deletion. In a delay topic (which holds records until they are due), it protects the
+        undelivered records. Otherwise it is the log end offset."""
         rules = self.config.kind.retention, self.state.retention
         if Retention.NOTHING in rules:
             return 0
@@ -316,9 +323,10 @@ class PartitionReplica:
     def write_state_control(
         self, kind: int, data: bytes, on_done: Callable[[bool], None] | None
     ) -> None:
-        """Propose a Raft entry without records that stores part of a delay topic's state, such as
-        its delivery progress. `on_done` runs once, later, with True if the entry is committed.
-        Raises KafkaError if it cannot be proposed."""
+        """Propose a Raft entry without records that stores part of the state of a delay topic
+        (which holds records until they are due), such as its delivery progress. `on_done` runs
+        once, later, with True if the entry is committed. Raises KafkaError if it cannot be
+        proposed."""
         self._check_leader()
         if self._guard.low and not self._guard.has_space_to_roll():
             raise KafkaError(
@@ -532,8 +540,9 @@ class PartitionReplica:
         self._offer(encode_trim(offset))
 
     def expire_producers(self, now_ms: int) -> None:
-        """Propose an entry with the leader's clock, by which all replicas expire idle producers, if
-        one is due. Nothing happens if this replica cannot propose now."""
+        """If idle producers are due to expire, propose a Raft entry with the leader's wall-clock
+        time, so that all replicas expire the same ones. Nothing happens if this replica cannot
+        propose now."""
         log = self.log
         if log.producers.may_expire():
             clock = log.states.expiry.wanted(now_ms, log.end, log.config.producer_expiration_ms)
@@ -541,12 +550,13 @@ class PartitionReplica:
                 self._offer(encode_clock(clock))
 
     def _offer(self, control: bytes) -> None:
-        """Propose a control entry (a Raft entry without records, such as a new log start offset) if
-        this replica leads. A failure is ignored, since the periodic check that wants the entry
+        """Propose a Raft entry without records, such as one that sets a new log start offset, if
+        this replica leads. A failure is ignored, since the periodic task that wants the entry
         proposes it again.
 
-        The entry is skipped if one of its kind is still uncommitted, except in a delay topic, which
-        may request a new log start offset only once.
+        The entry is skipped if one of its kind is still uncommitted. That does not apply to a delay
+        topic (which holds records until they are due), since it may request a new log start offset
+        only once.
         """
         pending = self.log.states.controls
         if self.is_leader and (
@@ -575,13 +585,13 @@ class PartitionReplica:
 
     @property
     def is_restoring(self) -> bool:
-        """Whether this log of a restored topic has yet to record some of the remote segments that
-        precede its first local offset."""
+        """Whether this partition is being restored from tiered storage, and its log does not yet
+        list all the remote segments that precede its first local offset."""
         return self.log.is_restoring
 
     def next_upload(self) -> SegmentUpload | None:
-        """Return the next segment to upload to the object store, or None if none is ready. Under
-        `nowait`, this may raise WouldBlock like any read."""
+        """Return the next segment to upload to tiered storage, or None if none is ready. Inside
+        `nowait()`, this raises WouldBlock if it would have to wait for the disk."""
         try:
             return self.uploads.next_upload(self.last_stable_offset)
         except CorruptLog as error:
@@ -614,9 +624,9 @@ class PartitionReplica:
         self._propose(EntryKind.CONTROL, 0, encode_tiering(control), done)
 
     def commit_log_start(self, on_done: Callable[[bool], None]) -> None:
-        """Replicate this leader's log start offset through Raft, since `trim_here` may have
-        advanced it on this replica alone. `on_done` runs once, later, with True if the entry is
-        committed. Raises KafkaError."""
+        """Replicate this leader's log start offset through Raft, since retention may have advanced
+        it on this replica alone (`trim_here`). `on_done` runs once, later, with True if the entry
+        is committed. Raises KafkaError."""
         self._check_leader()
         payload = encode_trim(self.log.log_start_offset)
         self._propose(EntryKind.CONTROL, 0, payload, lambda result: on_done(result is Outcome.DONE))
@@ -646,12 +656,12 @@ class PartitionReplica:
     # --- compaction
 
     def compactable(self, newest_ms: int) -> Compactable:
-        """Return what a compaction would read now: the stable records in sealed segments that have
-        no timestamp after `newest_ms`.
+        """Return what a log compaction would read now: the records below the last stable offset, in
+        closed segments that have no timestamp after `newest_ms`.
 
         A leader leaves out the entries that reachable followers still need, so that they get those
-        rather than a snapshot. It stops waiting for them when the dirty bytes pass a limit, or one
-        slow follower would let the log grow without bound.
+        rather than a snapshot. It stops waiting for them when the uncompacted bytes pass a limit,
+        or one slow follower would let the log grow without bound.
         """
         self.release_snapshot()
         node, stable = self.group_handle.node, self.last_stable_offset
@@ -664,8 +674,9 @@ class PartitionReplica:
         return self.log.compactable(min(node.commit, node.slowest_live_match), stable, newest_ms)
 
     def adopt(self, job: CompactionJob, files: Sequence[CompactedSegment]) -> bool:
-        """Use the result of a compaction; False if the log has changed too much since. The next
-        sync of the log makes it durable, and removes the files that are not needed any more."""
+        """Replace the segments that the compaction `job` has read with the `files` that it has
+        written. Return False if the log has changed too much meanwhile. The next sync of the log
+        makes the change durable, and removes the files that are not needed any more."""
         before = self.log.snapshot()
         adopted = self.log.adopt(job, files)
         self._note_snapshot(before)
@@ -839,16 +850,16 @@ class PartitionReplica:
                 self._write_marker(end, 1, None)
 
     def offline(self, reason: str) -> None:
-        """Stop serving because the Raft group has gone offline. Watchers are woken later in this
-        pass of the event loop."""
+        """Stop serving clients, because this replica has been taken offline for `reason`. Callbacks
+        that wait for a change of the partition run later in this iteration of the event loop."""
         self._close_delay_topic()
         self._resign()
         self._failed(self, reason)
         self._reactor.call_soon(self._watchers.wake)
 
     def read_snapshot(self, cursor: int, max_bytes: int) -> tuple[SnapshotMeta, bytes, bool]:
-        """Read the next chunk of the Raft snapshot for a follower. The snapshot consists of the
-        log's manifest and its compacted files."""
+        """Read the next chunk of the Raft snapshot for a follower. The snapshot consists of a
+        description of the partition's log, and of the files that log compaction has produced."""
         return self.log.read_snapshot(cursor, max_bytes)
 
     def receive_snapshot(self, meta: SnapshotMeta) -> SnapshotSink:

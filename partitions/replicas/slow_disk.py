@@ -38,14 +38,15 @@ FAST_AFTER_US = 60_000_000
 after they were below half of the limit for `FAST_AFTER_US`."""
 STALLS_AFTER_US = SLOW_AFTER_US // 2
 SEGMENTS_GRACE_US = 20_000_000
-"""A sync of segments may write hundreds of megabytes, so it counts as overdue only after writes
-have waited this long for it."""
+"""An fsync of segment files may write hundreds of megabytes, so it counts as a sign of a slow disk
+only after writes have waited this long for it."""
 HEARD_US = 3 * CHECK_US
 """Another broker's notice that its disk is slow stays valid for this long."""
 
 
 class SyncWatch:
-    """Decides whether syncs are slow for long enough to act on it."""
+    """Decides from measured fsync latencies whether a disk has been slow for so long that its
+    broker should give up its leaderships."""
 
     def __init__(self) -> None:
         self.is_slow = self.is_suspect = self.stalls = self.hangs = False
@@ -61,8 +62,9 @@ class SyncWatch:
     def check(
         self, now_us: int, syncs: HistogramCounts, limit_us: int, waiting_us: int = 0
     ) -> bool:
-        """Judge the syncs since the last call, and return whether the disk counts as slow.
-        `waiting_us` is how long the running sync has taken so far."""
+        """Evaluate the fsync latencies since the last call, and return whether the disk counts as
+        slow. `syncs` has the totals of all completed fsyncs, and `waiting_us` is how long the fsync
+        in progress has taken so far."""
         number, total = syncs.number - self._seen.number, syncs.total - self._seen.total
         self._seen = syncs
         is_same_sync = self._overdue_us > 0 and waiting_us >= self._overdue_us + CHECK_US // 2
@@ -91,13 +93,14 @@ class SyncWatch:
 
 
 def may_hand_over(slow: int, brokers: int) -> bool:
-    """Return whether brokers with slow disks may hand over their leaderships, which they may if
-    they are at most half of all brokers."""
+    """Return whether brokers with slow disks may transfer their leaderships to others. They may if
+    their number, `slow`, is at most half of all `brokers`."""
     return 2 * slow <= brokers
 
 
 class SlowDisk:
-    """Watches how fast this broker's disk syncs, and decides when other brokers should lead."""
+    """Watches this broker's fsync latency, and decides when the disk is so slow that other brokers
+    should take over its leaderships."""
 
     def __init__(
         self,
@@ -137,18 +140,19 @@ class SlowDisk:
 
     @property
     def hangs(self) -> bool:
-        """Whether a sync has taken ten seconds or more, and none has been quick since."""
+        """Whether an fsync on this broker has taken ten seconds or more, and none has been quick
+        since."""
         return self._watch.hangs
 
     def stalls(self, node: int) -> bool:
-        """Return whether the disk of broker `node`, this one or a peer, is too slow to store a vote
-        in time."""
+        """Return whether the disk of broker `node`, this one or a peer, is too slow to store a Raft
+        vote in time for an election."""
         if node == self._engine.me.node:
             return self._watch.stalls
         return self._stalling.get(node, False) and self._is_suspect(node)
 
     def start(self) -> None:
-        """Check now, and then every second."""
+        """Evaluate the disk's fsync latency now, and then every second."""
         self._task.run()
 
     def _run_once(self) -> None:

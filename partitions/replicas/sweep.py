@@ -32,8 +32,9 @@ class Sweep:
         visit: Callable[[PartitionReplica], None],
         done: Callable[[], None] = lambda: None,
     ) -> None:
-        """A replica may have been deleted or gone offline before `visit` gets it. A visit that
-        fails holds up no other. `done` is called after the last one."""
+        """`visit` is called for each replica that is passed to `begin`, and `done` after the last
+        one. A replica may have been deleted or gone offline before `visit` gets it. An exception
+        for one replica does not stop the calls for the others."""
         self._boundary = boundary_of(reactor)
         self._place = f"duty {name}"
         self._visit = visit
@@ -42,9 +43,9 @@ class Sweep:
         self._waiting: deque[PartitionReplica] = deque()
 
     def begin(self, replicas: Iterable[PartitionReplica]) -> None:
-        """Start calling the visitor function for each of `replicas`, the first batch at once. The
-        call is ignored if an earlier round is unfinished, since frequent restarts would never reach
-        the last replicas."""
+        """Start calling the constructor's `visit` for each of `replicas`, a batch at a time, the
+        first batch at once. This is ignored while replicas from an earlier call are still waiting,
+        since frequent restarts would never reach the last ones."""
         if not self._waiting:
             self._waiting.extend(replicas)
             self._visit_some()

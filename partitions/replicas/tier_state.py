@@ -33,18 +33,19 @@ class PartitionTiers(NamedTuple):
 
 
 class TakeOver(NamedTuple):
-    """The result of an operator's request that this cluster take over the ownership of the object
-    store."""
+    """The result of an operator's request that this cluster become the only one that may write to
+    the object store of tiered storage, in place of another cluster."""
 
     reason: str
-    """This says why the cluster was not the object store's owner. It is empty if the cluster
-    was."""
+    """Only one cluster, the owner, may write to an object store for tiered storage. This says why
+    this cluster was not the owner before the takeover was requested, and is empty if it was."""
     token_age_ms: int
-    """This is the age of the newest ownership token in the object store, or -1 if there is none."""
+    """A cluster marks the object store of tiered storage as its own by writing a token to it. This
+    is the age of the newest such token, or -1 if there is none."""
     is_owner_active: bool
-    """This is true if another cluster has stored its ownership token so recently that it may still
-    be running."""
+    """This is true if another cluster may still be running and using the object store for tiered
+    storage: it has recently written the token by which a cluster marks the store as its own."""
     is_done: bool
     deleted_topics: list[str]
-    """These topics are deleted in this cluster, but may still have data in the object store. The
-    cluster removes that data once it owns the store."""
+    """These topics are deleted in this cluster, but may still have data in tiered storage. The
+    cluster removes that data once it has taken the object store over."""

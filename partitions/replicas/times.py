@@ -28,23 +28,25 @@ log = structlog.get_logger()
 
 PLACE = "duty timestamps"
 PAUSE_US = 1_000
-"""The check of a file's timestamps pauses this long between two steps."""
+"""The background task that verifies a file's batch headers against its records' timestamps pauses
+this long between two parts of its work."""
 
 
 class TimeKeeper:
-    """Expires producers, rolls segments without timestamps, and verifies the timestamps in a
-    broker's files."""
+    """Does a broker's periodic work that concerns time: it expires idle producers, rolls segments
+    whose records have no timestamps, and verifies that batch headers state their records'
+    timestamps correctly."""
 
     def __init__(self, reactor: Reactor, manager: ReplicaManager) -> None:
         self._reactor = reactor
         self._boundary = boundary_of(reactor)
         self._manager = manager
         self._waiting: deque[PartitionReplica] = deque()
-        """These replicas may have a file whose timestamps need a check. The first one is being
-        checked now."""
+        """These replicas may have a file whose batch headers must still be verified against the
+        timestamps of their records. The first one is being verified now."""
         self._found: list[PartitionReplica] = []
-        """The current scan of all replicas has found a file in each of these whose record
-        timestamps have to be verified."""
+        """While all replicas are being scanned, this collects those that have a file whose batch
+        headers must still be verified against the timestamps of their records."""
         self._sweep = Sweep(reactor, "timestamps", self._visit, partial(self._go_on, self._begin))
 
     def check(self) -> None:
@@ -73,8 +75,9 @@ class TimeKeeper:
             self._next()
 
     def _go_on(self, step: Callable[..., None], *args: object) -> None:
-        """Run a step of the timestamp checks. If it raises an exception, drop the queue; the next
-        `check` begins again."""
+        """Call `step(*args)` as part of the background verification of record timestamps in
+        partition files. If it raises an exception, forget which replicas wait for verification; the
+        next periodic `check` finds them again."""
         if not self._boundary.run(PLACE, step, *args):
             self._waiting.clear()
 

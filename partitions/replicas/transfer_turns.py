@@ -1,8 +1,8 @@
-"""Transfers many leaderships, a limited number at a time.
+"""Transfers the leaderships of many Raft groups to other brokers, a limited number at a time.
 
-A search for leaderships to transfer looks at all Raft groups of a broker. One search for each batch
-of transfers would have quadratic cost, so the next search waits until all groups of the last one
-have had their turn.
+Finding the groups to transfer means scanning all Raft groups of a broker. One scan for each batch
+of transfers would have quadratic cost. So the groups that a scan finds are queued, and the next
+scan waits until that queue is empty.
 """
 
 from __future__ import annotations
@@ -22,19 +22,22 @@ class TransferTurns:
     def __init__(
         self, successor: Callable[[Group], ReplicaId | None], backoff: TransferBackoff
     ) -> None:
-        """`successor(group)` is called when the turn of a Raft group that is led here has come. It
-        returns the replica to hand over to, or None."""
+        """`successor(group)` is called when a Raft group that this broker leads reaches the front
+        of the queue for leadership transfers. It returns the replica that is to become the leader,
+        or None to skip the group."""
         self._successor = successor
         self._backoff = backoff
         self._waiting: deque[Group] = deque()
         self.moving: list[Group] = []
 
     def forget(self) -> None:
-        """Drop the queued Raft groups, because the search that found them is outdated."""
+        """Empty the queue of Raft groups that wait for a leadership transfer, because it is
+        outdated."""
         self._waiting.clear()
 
     def run(self, search: Callable[[], list[Group]], limit: int) -> int:
-        """Start transfers until `limit` are under way. Returns the number of new ones."""
+        """Start leadership transfers until `limit` are under way, and return how many were started.
+        When no Raft groups are queued for a transfer, `search()` supplies more."""
         started = 0
         self._backoff.review()
         if self._waiting:

@@ -6,8 +6,8 @@ from collections.abc import Callable
 
 
 class ReplicaWatchers:
-    """A set of callbacks that wait for the next change. `wake` runs each of them once, and removes
-    it."""
+    """A set of one-shot callbacks that wait for something to change, such as a partition's high
+    watermark or leader. `wake` runs each of them once, and removes it."""
 
     __slots__ = ("_next", "_waiting")
 
@@ -26,7 +26,8 @@ class ReplicaWatchers:
         self._waiting.pop(key, None)
 
     def wake(self) -> None:
-        """Run all callbacks; those added meanwhile wait for the next call."""
+        """Run and remove all waiting callbacks. Callbacks that are added while they run wait for
+        the next call."""
         if self._waiting:
             waiting, self._waiting = self._waiting, {}
             for callback in waiting.values():

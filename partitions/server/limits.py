@@ -17,8 +17,9 @@ class SessionLimits:
     request_bytes_max: int = 100 * MIB
     """This is socket.request.max.bytes, the size of the largest frame without its size prefix."""
     control_request_bytes_max: int = 10 * MIB
-    """This limits the size of every request except Produce and ImportBatches. It is lower because
-    strings, unlike records, are copied and may be sent back."""
+    """This limits the size of every request except those that carry records: Produce, and quorate's
+    own ImportBatches. It is lower than their limit because strings, unlike records, are copied and
+    may be sent back."""
     in_flight_max: int = 100
     """At most this many requests of one connection are processed at a time."""
     unsent_bytes_max: int = 8 * MIB
@@ -28,14 +29,15 @@ class SessionLimits:
 
 
 def limits_for(request_bytes_max: int, setting: str) -> SessionLimits:
-    """Derive a connection's limits from the largest frame size, which `setting` names in
-    messages."""
+    """Derive a client connection's limits from `request_bytes_max`, the size of the largest
+    request. Error messages name `setting` as the source of that size."""
     control_bytes = max(MIB, request_bytes_max // 10)
     return SessionLimits(request_bytes_max, control_bytes, request_bytes_setting=setting)
 
 
 def too_large(key: ApiKey, size: int, limits: SessionLimits) -> str:
-    """Return the message that refuses a request larger than `control_request_bytes_max`."""
+    """Return the error message for a request that exceeds the lower size limit for APIs that carry
+    no records (`limits.control_request_bytes_max`)."""
     return (
         f"{key.name} request of {size} bytes is too large: {limits.control_request_bytes_max} are "
         f"allowed, a tenth of {limits.request_bytes_setting}"

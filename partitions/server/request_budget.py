@@ -34,10 +34,11 @@ from typing import NamedTuple, Protocol
 
 KIB = 1024
 SMALL_BYTES = 64 * KIB
-"""Frames up to this size count as small, which covers all usual requests except Produce."""
+"""The memory for requests is divided between three size classes. Requests up to this size are in
+the smallest, which covers all usual requests except Produce."""
 ORDINARY_BYTES = 2 * 1024 * KIB
-"""Frames up to this size count as ordinary, which covers batches within the default
-`message.max.bytes`."""
+"""The memory for requests is divided between three size classes. The middle one has requests up to
+this size, which covers batches within the default `message.max.bytes`."""
 SMALL_PARTS, ORDINARY_PARTS, UNANSWERED_PARTS, PARTS = 1, 3, 4, 16
 """The memory budget for requests is divided in sixteenths: 1 for partly received requests up to 64
 KiB, 3 for those up to 2 MiB, and 4 for requests that arrived whole and are not answered yet.
@@ -53,7 +54,8 @@ CONTENDED_READ_BYTES = 4 * KIB
 
 
 class Waiter(Protocol):
-    """The request budget needs this interface of a session that waits for memory."""
+    """The interface of a client connection that waits until the broker has memory for its next
+    request."""
 
     address: str
     """This is the client's IP address, without its port."""
@@ -67,12 +69,14 @@ class Waiter(Protocol):
 
 
 class RequestBudgetStatistics(NamedTuple):
-    """Reports how much of the request budget is in use, and how many connections wait for it."""
+    """Reports how much of the broker's memory for requests (`queued.max.request.bytes`) is in use,
+    and how many connections wait for some."""
 
     granted_bytes: int
     unanswered_bytes: int
     waiting: int
-    """This counts the connections that are paused because there is no memory for their frame."""
+    """This counts the connections that are not being read because the broker has no memory for
+    their next request."""
 
 
 class _Queue:
@@ -84,7 +88,8 @@ class _Queue:
     def __init__(self, limit: int) -> None:
         self._limit = limit
         self._held: dict[str, int] = {}
-        """This has the reserved bytes, by client address."""
+        """This maps each client IP address to the bytes of memory that are reserved for its
+        requests."""
         self.used = 0
         self.waiting: OrderedDict[str, OrderedDict[Waiter, int]] = OrderedDict()
         """This maps each client IP address to its connections that wait for memory, with the size
@@ -133,7 +138,8 @@ class _Queue:
             self._held[address] = left
 
     def wait(self, waiter: Waiter, size: int) -> None:
-        """Queue a session behind the other waiting sessions of its address."""
+        """Queue a connection that needs `size` bytes of memory for a request, behind the other
+        waiting connections from its IP address."""
         self.waiting.setdefault(waiter.address, OrderedDict())[waiter] = size
 
     def leave(self, waiter: Waiter) -> None:
@@ -165,7 +171,8 @@ class RequestBudget:
         """This counts the bytes of the requests that arrived whole, and so needed no memory
         reserved in advance, and that are not answered yet."""
         self.read_bytes = READ_BYTES
-        """A socket read may take at most this many bytes while the next frame's size is unknown."""
+        """A connection may read at most this many bytes from its socket while the size of its next
+        request is unknown. The value is lowered while connections wait for memory."""
 
     @property
     def is_contended(self) -> bool:
@@ -185,10 +192,11 @@ class RequestBudget:
         return full or address in queue.waiting or queue.next() is not None
 
     def acquire(self, waiter: Waiter, size: int) -> bool:
-        """Reserve memory for a frame of `size` bytes, and return whether that has succeeded at
-        once.
+        """Reserve memory for a partly received request of `size` bytes, and return whether that has
+        succeeded at once.
 
-        Otherwise the session is queued, and `waiter.granted` is called later.
+        Otherwise the connection `waiter` is queued, and `waiter.granted` is called when it has the
+        memory.
         """
         queue = self._queue(size)
         address = waiter.address
@@ -201,13 +209,15 @@ class RequestBudget:
         return False
 
     def cancel(self, waiter: Waiter, size: int) -> None:
-        """Remove a session that is still waiting for memory from its queue."""
+        """Stop a connection's wait for `size` bytes of request memory, and let the connections
+        behind it proceed if they can."""
         queue = self._queue(size)
         queue.leave(waiter)
         self._grant(queue)
 
     def release(self, size: int, address: str) -> None:
-        """Free the memory reserved for a frame, once it is answered or its connection is closed."""
+        """Free the `size` bytes of memory that were reserved for a request from the IP `address`,
+        once it is answered or its connection is closed."""
         queue = self._queue(size)
         queue.release(address, size)
         if queue.waiting:

@@ -86,7 +86,8 @@ _KEY = struct.Struct(">h").unpack_from
 
 
 class Log(Protocol):
-    """A session needs this interface of a logger."""
+    """The logger interface with which a client connection reports problems that its client has
+    caused."""
 
     def warning(self, event: str, *, peer: str, **values: Any) -> Any:
         """Log a problem that a client has caused. `peer` is the client's host and port."""
@@ -196,7 +197,8 @@ class KafkaSession:
         yet, calling this cancels that wait. Otherwise it is None."""
         self._consuming = False
         self._delayed = False
-        """If this is set, the next request has to wait until the earlier ones are answered."""
+        """If this is true, the connection's next request has to wait until its earlier ones are
+        answered."""
         self._throttled: Timeout | None = None
         """While the client is throttled by its quota, this is the timer that ends the pause."""
         self._throttled_until_us = 0
@@ -232,8 +234,8 @@ class KafkaSession:
 
     @property
     def wants_read(self) -> bool:
-        """Return whether the session accepts another request. If not, leave the bytes in the
-        socket."""
+        """Return whether this connection can take another request now. If not, the caller must stop
+        reading from the socket."""
         return (
             self.close_reason is None
             and not self._requested
@@ -570,8 +572,9 @@ class KafkaSession:
             return None
 
     def _accept(self, slot: Slot, answer: Any, size: int) -> None:
-        """Queue the response to a request of `size` bytes, or reserve its place if it is still
-        pending."""
+        """Queue the response to a request of `size` bytes for sending. If `answer` is not ready
+        yet, reserve its place among the connection's responses, which are sent in the order of the
+        requests."""
         if self._abandoned or self.close_reason is not None:
             if isinstance(answer, Pending) and answer.done:  # it may have failed
                 answer.then(lambda body: self._resolved(slot, body))
@@ -691,7 +694,8 @@ class KafkaSession:
         self._fail(unserved(key, version))
 
     def _fail(self, reason: str) -> None:
-        """Log a protocol violation once, and let the host close the connection."""
+        """Mark the connection to be closed, log `reason` and cancel its pending requests, unless it
+        is already marked. The code that owns the socket then closes it."""
         if self.close_reason is not None:
             return
         self.close_reason = reason

@@ -25,7 +25,8 @@ _ID_MAX: Final = 0x7FFF_FFFF
 
 
 class Frames:
-    """Splits a byte stream into frames."""
+    """Splits the bytes received on a Kafka connection into frames, which are messages with a 4-byte
+    size prefix."""
 
     __slots__ = ("_bytes_max", "_frame", "_missing", "_prefix")
 
@@ -81,7 +82,8 @@ class WireClient:
         self._client_id = client_id
         self._open: deque[tuple[int, type[Response], int]] = deque()
         self.frames = Frames(answer_bytes_max)
-        """This splits received bytes into frames, for callers that decode responses one by one."""
+        """This splits received bytes into size-prefixed responses, for callers that decode them one
+        by one."""
         self.last_id = 0
         """This is the correlation id of the latest request."""
 

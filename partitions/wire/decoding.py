@@ -44,7 +44,8 @@ _AUTHENTICATION_SCHEMAS = ("api_versions", "sasl_authenticate", "sasl_handshake"
 STRING_BYTES_MAX = 2**15 - 1
 
 _SMALL_ARRAY = 16
-"""Integer arrays below this many elements use a precompiled `struct`."""
+"""Integer arrays with fewer elements than this are decoded with a `struct.Struct` that is
+precompiled for their length."""
 
 
 def _bad(what: str) -> None:

@@ -23,7 +23,8 @@ _COPIED_RECORDS_BYTES = 4096
 separate buffer for a vectored write, which only pays off above this size."""
 
 _SMALL_ARRAY = 16
-"""Integer arrays below this many elements use a precompiled `struct`."""
+"""Integer arrays with fewer elements than this are encoded with a `struct.Struct` that is
+precompiled for their length."""
 
 EXPLANATION_CHARACTERS_MAX = 8191
 _EXPLANATIONS = ("error_message", "status_detail")
@@ -74,8 +75,8 @@ class _Encoder:
         return src.compile("encode", f"encode {self._schema.name} {prefix} v{self._version}")
 
     def _header(self, prefix: str) -> None:
-        """Emit code that writes a placeholder for the size, and then the request or response
-        header.
+        """Generate code that writes a placeholder for the message's size prefix, and then the
+        request or response header.
 
         The response header of ApiVersions (key 18) never has tagged fields (KIP-511).
         """

@@ -13,10 +13,10 @@ class TooManyElements(MalformedFrame):
 
 
 class UnsupportedApi(Exception):
-    """The header names an API or a version without a schema.
+    """A request's header names a Kafka API or a version that this broker cannot decode.
 
-    For ApiVersions (key 18) the answer is a version 0 response with UNSUPPORTED_VERSION
-    (KIP-511); for any other key the connection is closed.
+    For ApiVersions (key 18) the answer is a version 0 response with UNSUPPORTED_VERSION (KIP-511);
+    for any other key the connection is closed.
     """
 
     def __init__(self, api_key: int, api_version: int, correlation_id: int) -> None:

@@ -60,9 +60,11 @@ class Request(Message, Generic[_R_co]):
 
 
 class Records(Protocol):
-    """Declares the type of a field with record data, for the type stubs.
+    """The type that the `.pyi` stubs give a message's field with record batches, which is read and
+    assigned with different types.
 
-    The field is decoded as a view of the frame, and encoded from one buffer or a list of buffers.
+    Such a field is decoded as a memoryview of the received bytes, and encoded from one buffer or a
+    list of buffers.
     """
 
     def __get__(self, message: Message, owner: object) -> memoryview | None: ...

@@ -61,7 +61,8 @@ class WireField(NamedTuple):
     """This is the tag number of a tagged field (KIP-482), and None for an ordinary field."""
     default: object
     about: str = ""
-    """For quorate's own requests, this is the field's description in the manual."""
+    """For APIs that quorate adds to Kafka's protocol, this is the field's description in the
+    reference documentation."""
 
     @property
     def is_array(self) -> bool:
@@ -80,8 +81,8 @@ class WireField(NamedTuple):
 
 
 class WireSchema(NamedTuple):
-    """Describes an API's request and response, or one embedded or stored struct, whose `key` is
-    -1."""
+    """Describes the fields of a Kafka API's request and response, in all versions. It can instead
+    describe one struct that is embedded in a bytes field or stored in a log; `key` is then -1."""
 
     key: int
     name: str
@@ -101,11 +102,12 @@ class WireSchema(NamedTuple):
     non-nullable string becomes "", and bytes after the last known field are ignored.
     """
     about: str = ""
-    """For quorate's own requests, this is the API's description in the manual."""
+    """For APIs that quorate adds to Kafka's protocol, this is the API's description in the
+    reference documentation."""
 
     def fields(self, struct: str, version: int) -> list[WireField]:
-        """Return a struct's fields in `version`: the ordinary ones in wire order, then the others
-        by tag."""
+        """Return the fields that a struct has in `version`: first the untagged ones in wire order,
+        then the tagged fields (KIP-482) by tag."""
         present = [f for f in self.structs[struct] if f.first <= version <= f.last]
         return sorted(present, key=lambda f: -1 if f.tag is None else f.tag)
 
@@ -128,7 +130,8 @@ class WireSchema(NamedTuple):
 
 
 class ApiRange(NamedTuple):
-    """Holds an API's name and versions from the index, so that its schema need not be loaded."""
+    """Holds a Kafka API's name and range of versions. They come from an index file of all APIs, so
+    that the API's full schema need not be loaded."""
 
     name: str
     first: int

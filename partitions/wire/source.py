@@ -21,12 +21,14 @@ class FunctionSource:
         self.scope = dict(scope)
 
     def add(self, line: str) -> None:
-        """Append a line of source at the current indentation."""
+        """Append a line to the Python function that is being generated, at the current
+        indentation."""
         self._lines.append("  " * self._depth + line)
 
     @contextmanager
     def block(self, line: str) -> Iterator[None]:
-        """Append `line` and indent the following ones."""
+        """Append `line`, such as an `if` or a `for`, to the Python function that is being
+        generated, and indent the lines added inside this `with` block."""
         self.add(line)
         self._depth += 1
         yield
@@ -47,7 +49,8 @@ class FunctionSource:
         return name
 
     def compile(self, name: str, title: str) -> Callable[..., Any]:
-        """Compile the source and return its function `name`."""
+        """Compile the Python source collected so far, and return the function `name` that it
+        defines. `title` is its file name in tracebacks."""
         text = "\n".join(self._lines)
         exec(compile(text, f"<{title}>", "exec"), self.scope)
         function: Callable[..., Any] = self.scope[name]

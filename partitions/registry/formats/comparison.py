@@ -23,7 +23,8 @@ class Break(NamedTuple):
 
 @dataclass(frozen=True)
 class Sides:
-    """One direction of a compatibility check, with the names that messages give the two schemas."""
+    """Describes one direction of a compatibility check: how error messages name the reader's and
+    the writer's schema, and the limit on CPU time."""
 
     reader: str
     writer: str
@@ -55,9 +56,10 @@ def _walk(
     broken: dict[tuple[T, T], list[Break]],
     budget: Budget,
 ) -> set[tuple[T, T]]:
-    """Judge all pairs of types under `root`, and add the incompatible ones to `broken`.
+    """Apply the compatibility `rule` to `root`, a pair of a reader's and a writer's type, and to
+    all pairs of types nested in it. Add the incompatible pairs to `broken`.
 
-    Returns the recursive pairs that were assumed to be compatible before their verdict was known.
+    Returns the recursive pairs that were assumed to be compatible before their result was known.
     """
     assumed = set()
     is_done = {root: False}

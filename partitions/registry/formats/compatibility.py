@@ -40,7 +40,8 @@ def check(
     *,
     lenient: bool = False,
 ) -> list[Incompatibility]:
-    """Return the incompatibilities of `new` with the newest conflicting version, or an empty list.
+    """Check the schema `new` against earlier versions at a compatibility `level` such as BACKWARD.
+    Return its incompatibilities with the newest version that it conflicts with, or an empty list.
 
     `earlier` yields version numbers and schemas, newest first, and is read no further than
     necessary.

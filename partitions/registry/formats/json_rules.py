@@ -359,9 +359,11 @@ def _is_open(node: JsonSchemaNode) -> bool:
 
 
 def _covering(node: JsonSchemaNode, name: str, budget: Budget) -> JsonSchemaNode | None:
-    """Return the schema that an object or array applies to an undeclared property or item.
+    """Return the subschema that the JSON Schema `node` applies to a property or array item `name`
+    that it does not declare.
 
-    Returns None unless a pattern matches `name`, or additional entries have a schema.
+    That is the schema of a matching `patternProperties` entry, or else the schema for additional
+    properties or items. Returns None if there is neither.
     """
     for pattern, schema in node.patterns.items():
         budget.look()

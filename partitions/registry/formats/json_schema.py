@@ -152,9 +152,11 @@ def _registry(
         named[key] = _resource(document, draft)
 
     def retrieve(uri: str) -> Resource[Any]:
-        """Find the referenced schema whose name ends `uri`, trying the longest names first.
+        """Resolve a `$ref`: return the schema reference whose name is a suffix of `uri`, trying the
+        longest names first.
 
-        A reference is named as the `$ref` is written, which may be relative to any `$id`.
+        A suffix is enough because clients name a reference as the `$ref` is written, which may be
+        relative to any `$id`.
         """
         for name in sorted(named, key=len, reverse=True):
             if f"/{uri}".endswith("/" + name.lstrip("./")):
@@ -171,9 +173,10 @@ def _registry(
 
 @cache
 def _meta_schemas() -> Registry[Any]:
-    """Return the meta-schemas of all drafts, with their `$schema` keyword removed.
+    """Return the meta-schemas of all JSON Schema drafts, with their `$schema` keyword removed.
 
-    At that keyword, jsonschema would switch from our extended validator back to its own.
+    At that keyword, the package jsonschema would switch from our extended validator back to its
+    own.
     """
     known = jsonschema_specifications.REGISTRY
     resources = []

@@ -83,7 +83,8 @@ def compact(document: object, *, sort_keys: bool = False) -> str:
 
 
 def exact(document: object, *, sort_keys: bool = False) -> str:
-    """Serialize a document from `load` as compact JSON in which numbers keep all their digits."""
+    """Serialize a JSON document that this module's `load` has parsed, without whitespace. Numbers
+    keep all their original digits, even more than a float holds."""
     if isinstance(document, dict):
         keys = sorted(document) if sort_keys else document
         pairs = (f"{_quoted(key)}:{exact(document[key], sort_keys=sort_keys)}" for key in keys)

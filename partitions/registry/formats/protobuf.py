@@ -87,7 +87,8 @@ _compiled: Final = _Compiled()
 
 
 class _Loader:
-    """Compiles a .proto file with its imports, which must be references or well-known files."""
+    """Compiles a .proto file with its imports. Each import must be one of the schema's references
+    to other registered schemas, or a well-known file such as google/protobuf/timestamp.proto."""
 
     def __init__(self, references: Mapping[str, str], budget: limits.Budget) -> None:
         self._references = references

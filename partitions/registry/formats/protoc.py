@@ -35,8 +35,8 @@ from partitions.registry.formats.protobuf_text import json_name
 META: Final = "confluent/meta.proto"
 DESCRIPTOR: Final = "google/protobuf/descriptor.proto"
 FEATURES: Final = [f"google/protobuf/{name}_features.proto" for name in ("cpp", "go", "java")]
-"""Schemas that use Protobuf editions import these files for language-specific features. The Python
-library does not contain them."""
+"""Schemas that use Protobuf editions import these files for language-specific features. Python's
+`protobuf` package does not contain them."""
 _INPUT: Final = "schema.proto"
 _IMPORT: Final = re.compile(
     rf"{STRING}|\bimport\s*+(?P<how>(?:public|weak|option)\s*+)?(?P<name>(?:(?:{STRING})\s*+)++)"
@@ -163,9 +163,10 @@ class ProtoSource:
 
 
 def bundled_text(name: str) -> str | None:
-    """Return the copy of a file in `FEATURES` that grpcio-tools ships, or None for other names.
+    """Return the text of one of Google's .proto files for language-specific features of Protobuf
+    editions (`FEATURES`), as the package grpcio-tools ships it.
 
-    Older releases of grpcio-tools lack some of the files, which gives None too.
+    Return None for any other name, or if the installed release of grpcio-tools lacks the file.
     """
     file = _tools_folder() / "_proto" / name
     return file.read_text("utf-8") if name in FEATURES and file.is_file() else None
@@ -213,9 +214,10 @@ def _rename_namesakes(dependency: FileDescriptorProto) -> None:
 def _run_leniently(
     text: str, dependencies: FileDescriptorSet, names: Mapping[str, str], budget: limits.Budget
 ) -> FileDescriptorProto:
-    """Run protoc, and if it rejects the text, retry with the leniencies of Confluent's registry.
+    """Compile a .proto text with protoc. If protoc rejects it, rewrite constructs that only
+    Confluent's registry tolerates, and compile it again.
 
-    The strict run comes first, so that a text that protoc accepts keeps its meaning.
+    The unchanged text is tried first, so that a text that protoc accepts keeps its meaning.
     """
     try:
         return _run(text, dependencies, names, budget)

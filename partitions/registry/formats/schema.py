@@ -19,11 +19,12 @@ class ParsedSchema(ABC):
 
     schema_type: ClassVar[str]
     canonical: str
-    """The registry stores this text. It is the same for inputs that differ only in whitespace,
-    comments or some equivalent spellings."""
+    """This is the schema's text as the registry stores it by default. It is the same for inputs
+    that differ only in whitespace, comments or some equivalent spellings."""
     normalized: str
-    """The registry stores this text with `normalize=true`. Unlike the canonical text, it is also
-    the same for inputs that differ in an order that has no meaning."""
+    """This is the schema's text as the registry stores it when a client passes `normalize=true`.
+    Unlike the text stored by default, it is also the same for inputs that differ only in an order
+    that has no meaning."""
 
     def formatted(self, name: str | None) -> str:
         """Return the schema's text in the output format that the REST parameter `format` names.

@@ -114,8 +114,8 @@ class AdminPort:
 
 
 async def _receive(stream: Connection) -> http.HttpRequest | http.HttpRefused | None:
-    """Read an HTTP request, and return it or its refusal, or None if the client disconnects
-    first."""
+    """Read one HTTP request from `stream`, and return it. Return an `HttpRefused` if it is invalid,
+    or None if the client disconnects first."""
     data = bytearray()
     try:
         while not (length := http.head_length(data)):

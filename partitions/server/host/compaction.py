@@ -37,8 +37,8 @@ class CompactionProcesses:
     """
 
     def __init__(self, reactor: Reactor, directory: str, *, sync: bool = True) -> None:
-        """`directory` is the data directory, and `sync` tells whether the processes fsync their
-        files."""
+        """`directory` is the broker's data directory. `sync` tells whether the child processes that
+        compact logs fsync the files they write."""
         self.boundary: Boundary = plain_boundary()
         """Unexpected exceptions are reported to this handler. It starts as a default one, and is
         replaced with the broker's own once the broker has been created."""
@@ -110,8 +110,8 @@ def _limit_s(job: CompactionJob) -> float:
 async def _ask(
     process: trio.Process, message: bytes, limit_s: float
 ) -> CompactionResult | CompactionFailure:
-    """Send a job to a process and wait for its result. Kill the process if no valid one comes in
-    time."""
+    """Send a serialized log compaction job to a child process, and return its result. Kill the
+    process and return a failure if no valid result comes within `limit_s` seconds."""
     try:
         with trio.fail_after(limit_s):
             return await _exchange(process, message)

@@ -27,7 +27,8 @@ LOOK_US_MIN = 10_000
 
 
 class WatchedConnection(Protocol):
-    """The idle check needs this interface of a client connection."""
+    """The interface through which a client connection is monitored, and closed when it has been
+    idle for too long."""
 
     def statistics(self) -> SessionStatistics:
         """Return the connection's counts of bytes and of requests in flight."""
@@ -70,7 +71,8 @@ class ServerConnections:
     def __init__(self, reactor: Reactor, limits: ConnectionLimits) -> None:
         self._reactor = reactor
         self._idle = PeriodicTask(reactor, "idle connections", self._check)
-        """This periodic check is scheduled only while there are connections."""
+        """This periodic task closes idle connections. It is scheduled only while there are
+        connections."""
         self._rates = ConnectionRates()
         self.set_limits(limits)
         self._by_address: dict[str, int] = {}

@@ -45,8 +45,8 @@ def _limit() -> int:
 
 
 class Descriptors:
-    """Divides a running broker's file descriptors between log files and clients, and keeps a
-    reserve."""
+    """Divides a running broker's file descriptors between partition files and client connections.
+    It also holds a few spare ones, for when the system has none left."""
 
     def __init__(self, settings: BrokerSettings, peers: int, files: FileLimits) -> None:
         """Divide the process's file descriptors between their uses, and write the resulting limits

@@ -104,7 +104,8 @@ class Hangups:
                     on_closed()
 
     def close(self) -> None:
-        """Close the descriptor that watches the sockets. Call this after `run` has ended."""
+        """Close the file descriptor through which the operating system reports clients'
+        disconnects. Call this after `run` has ended."""
         self._watch.close()
 
 
@@ -173,8 +174,8 @@ class AcceptedConnection:
         self.pump_guarded()
 
     def consume(self, view: memoryview) -> tuple[int, int]:
-        """Pass received bytes to the session. Return how many it has used, and how many it needs
-        next."""
+        """Handle the complete Kafka requests in the received bytes `view`. Return how many bytes
+        were used, and how many must be present before the next call can make progress."""
         return self._pump.run_pass(self._handle, view)
 
     def _handle(self, view: memoryview) -> tuple[int, int]:
@@ -194,7 +195,7 @@ class AcceptedConnection:
             # there is space after writing: handle the remaining frames
 
     def statistics(self) -> SessionStatistics:
-        """Return the session's counts of requests and bytes."""
+        """Return this connection's counts of requests and bytes."""
         return self.session.statistics()
 
     def progress(self) -> ConnectionProgress:
@@ -219,7 +220,7 @@ class AcceptedConnection:
 
     def pump(self) -> None:
         """Write the connection's ready responses to its socket. Then close the socket if the
-        session has ended, or resume reading if the session accepts requests again."""
+        connection is to end, or resume reading if it can take requests again."""
         self._pumping = False
         session = self.session
         output = session.take_output()
@@ -241,7 +242,8 @@ class AcceptedConnection:
             self.session.broken("connection", error)
 
     def ended(self) -> None:
-        """Close the session after the socket's stream has ended."""
+        """Cancel the connection's pending requests and stop watching its socket, because the socket
+        has been closed."""
         self._hangups.forget(self._descriptor)
         self.session.close()
 

@@ -29,7 +29,8 @@ Above this bound, the allowance is the memory divided by UNSYNCED_PARTS. By defa
 blocks writers once 15% of the available memory is dirty.
 """
 REPLICA_BYTES = 64 * 1024
-"""The broker allows this much memory for each replica. An idle one takes a third of that."""
+"""To compute how many partition replicas fit into its memory limit, the broker assumes this many
+bytes for each. An idle one takes a third of that."""
 
 
 class MemoryLimit(NamedTuple):

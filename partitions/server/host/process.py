@@ -126,7 +126,8 @@ def run_broker(settings: BrokerSettings) -> None:
 
 
 class _Sockets(NamedTuple):
-    """Holds a broker's bound sockets. `admin`, `store` and `etcd` are None unless configured."""
+    """Holds a broker's listening sockets. Those for the HTTP admin port (`admin`), the embedded
+    key-value store (`store`) and its etcd API (`etcd`) are None unless configured."""
 
     clients: dict[str, socket.socket]
     """These are the sockets for Kafka clients, by listener name."""
@@ -271,8 +272,8 @@ class _Process:
         return broker
 
     def _request_limits(self) -> tuple[SessionLimits, RequestBudget]:
-        """Return the per-connection limits and the request budget, lowered to fit the memory
-        limit."""
+        """Return the limits of each client connection, and the memory budget for the requests of
+        all connections. Both are lowered if the process's memory limit requires it."""
         most, name = self._memory.budget_bytes, self._memory.name
         setting = "socket.request.max.bytes"
         limits = limits_for(self._settings.integer(setting), setting)

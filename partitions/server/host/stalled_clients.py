@@ -30,12 +30,12 @@ enough."""
 
 
 class ConnectionProgress(NamedTuple):
-    """Samples a connection's byte counts, so that two samples show whether its client has
-    stalled."""
+    """A client connection's byte counts at one moment. Comparing two of them shows whether the
+    client has stalled."""
 
     requests: int
-    """This counts the connection's requests so far. If it is equal in two samples, the client has
-    not completed a request in between."""
+    """This counts the connection's requests so far. If it has not changed between two measurements,
+    the client has completed no request in between."""
     granted: int
     """This is the memory, in bytes, that is reserved for the request that the client is still
     sending, or 0 if there is none."""
@@ -48,7 +48,8 @@ class ConnectionProgress(NamedTuple):
 
 
 class WatchedConnection(Protocol):
-    """The stall detector needs this interface of a client connection."""
+    """The interface through which a client connection is monitored, and closed if it stalls while
+    it holds memory that others wait for."""
 
     def progress(self) -> ConnectionProgress:
         """Return the connection's current counts of received, sent and unsent bytes."""
@@ -68,8 +69,8 @@ class StallDetector:
         responses: ByteBudget,
         check_us: int = CHECK_US,
     ) -> None:
-        """`check_us` is the interval of checks. A stalled connection is closed after one to two
-        intervals."""
+        """`requests` and `responses` are the broker's memory budgets for each. Connections are
+        examined every `check_us`, so a stalled one is closed after one to two such intervals."""
         self._requests = requests
         self._responses = responses
         self._check_us = check_us
@@ -80,8 +81,8 @@ class StallDetector:
         self._task = PeriodicTask(reactor, "stalled connections", self._check)
 
     def watch(self, connection: WatchedConnection) -> Callable[[], None]:
-        """Close `connection` if it stalls while others wait. Return a function that stops watching
-        it."""
+        """Start monitoring `connection`, and close it if it stops transferring data while it holds
+        memory that other connections wait for. Return a function that ends the monitoring."""
         self._before[connection] = None
         if not self._task.is_due:
             self._task.after(self._check_us)

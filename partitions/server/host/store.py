@@ -45,10 +45,10 @@ async def serve_store(
     tls: BrokerTls,
     connections_max: int,
 ) -> None:
-    """Serve the key-value store's clients until cancelled, or close the sockets if there is no
-    store.
+    """Serve the clients of the embedded key-value store until cancelled: its own protocol on the
+    socket `own`, and etcd's API on `etcd`. If `store` is None, just close those sockets.
 
-    `connections_max` applies to each of the two ports.
+    `connections_max` applies to each of the two.
     """
     if store is None:
         for sock in filter(None, (own, etcd)):
