@@ -92,8 +92,9 @@ The types of its request and response depend on the API."""
 
 
 class ServedApi(NamedTuple, Generic[S]):
-    """This describes one API: the versions `first` to `last` are served by a handler that needs the
-    services `S`."""
+    """This describes one Kafka API that the broker serves: its key, its range of versions (`first`
+    to `last`), and its handler. `S` is the type of the handler's first argument, which holds the
+    parts of the broker that it may use."""
 
     key: ApiKey
     first: int
@@ -102,7 +103,8 @@ class ServedApi(NamedTuple, Generic[S]):
     refuse: Callable[[RequestContext, Any, KafkaError], Any]
     """This builds a response in which everything that the request names has the given error."""
     advertised_first: int | None = None
-    """This is the lowest version that ApiVersions advertises, if that differs from `first`."""
+    """This is the lowest version of the API that ApiVersions advertises, or None if that is simply
+    the lowest version that the broker serves."""
     overlaps: bool = False
     """If true, a connection's requests of this API may be pipelined: one is handled while earlier
     ones still wait for their responses. That is safe because they are appended to the logs in
@@ -371,7 +373,8 @@ class SessionServices:
     quotas: ClientQuotas
     response_budget: ByteBudget
     disk_backlog: WriteBacklog
-    """While this shows that the disk is behind with writes, Produce requests are not read."""
+    """This reports whether the broker's disk has fallen behind with writes. While it has,
+    connections do not read Produce requests."""
     disconnected: Callable[[int], None]
     """Call this with the id of a closed connection, to release the state that handlers keep for
     it."""

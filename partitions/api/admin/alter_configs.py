@@ -119,8 +119,8 @@ def _given(configs: Sequence[Config]) -> list[tuple[str, str | None]]:
 
 
 def _subject(kind: int, name: str, configs: Sequence[Config]) -> str:
-    """Describe the change for the audit log. The values are left out, because they may be
-    secret."""
+    """Describe a change of one resource's settings for the audit log. Only the settings' names are
+    included, because their values may be secret."""
     keys = " ".join(config.name for config in configs)
     return f"{ResourceKind(kind).name.lower()}:{name} {keys}"
 

@@ -145,7 +145,8 @@ def _once(seen: set[tuple[int, str]], resource: schema.DescribeConfigsResource) 
 
 
 def _wanted(entries: Mapping[str, ConfigEntry], names: Iterable[str] | None) -> list[ConfigEntry]:
-    """Return the entries with the given names, or all entries if no names are given."""
+    """Return the settings in `entries` that have one of the given `names`, or all of them if no
+    names are given."""
     wanted = set(names or ())
     return [entry for name, entry in entries.items() if not wanted or name in wanted]
 

@@ -28,8 +28,13 @@ NO_NODE = NO_EPOCH = NO_OFFSET = -1
 def handle(
     services: AdminServices, context: RequestContext, request: schema.DescribeQuorumRequest
 ) -> Answer[schema.DescribeQuorumResponse]:
-    """Get the quorum's state from the controller, unless the request is for one of our own special
-    topic names."""
+    """Handle DescribeQuorum, normally by getting the state of the metadata quorum from the
+    controller.
+
+    A request for one of quorate's special topic names describes other Raft groups instead: that of
+    the key-value store (`__store`), those with a replica out of sync (`__lagging`), or those that
+    depend on a given broker (`__needing`).
+    """
     services.access.require(context, Operation.DESCRIBE, CLUSTER)
     asked = [_asked(topic) for topic in request.topics]
     if asked == [(store_quorum.TOPIC, [PARTITION])]:

@@ -45,8 +45,9 @@ class _Election(NamedTuple):
 
 
 class _Transfers(Gather[schema.ElectLeadersResponse]):
-    """This sends leadership transfers to the current leaders, and watches the leader table for the
-    results."""
+    """This is the pending response to an ElectLeaders request. It asks the partitions' current
+    leaders to transfer their leadership, and waits until this broker learns who leads
+    afterwards."""
 
     __slots__ = ("_begun", "_context", "_leaders", "_services")
 
@@ -55,8 +56,8 @@ class _Transfers(Gather[schema.ElectLeadersResponse]):
         self._context = context
         self._services = services
         self._begun: dict[int, tuple[_Election, int]] = {}
-        """This maps the Raft group of each running transfer to its election and its deadline in
-        microseconds."""
+        """This has the leadership transfers in progress, keyed by the id of the partition's Raft
+        group. Each comes with its deadline in microseconds."""
         self._leaders = LeaderWatch(services.reactor, services.partitions)
 
     def ask(self, leader: int, elections: list[_Election]) -> None:
@@ -75,8 +76,8 @@ class _Transfers(Gather[schema.ElectLeadersResponse]):
         self._check()
 
     def _check(self) -> None:
-        """Write the results of the finished transfers, and arrange to run again when a leader
-        changes."""
+        """Write the result of each finished leadership transfer into the ElectLeaders response. If
+        some are unfinished, arrange to be called again when a partition's leader changes."""
         self._leaders.stop()
         if self.done:
             return
@@ -103,8 +104,8 @@ class _Transfers(Gather[schema.ElectLeadersResponse]):
         super().cancel()
 
     def finish(self, body: schema.ElectLeadersResponse) -> schema.ElectLeadersResponse:
-        """Stop watching the leaders, once all transfers have finished or the request has timed
-        out."""
+        """Return the ElectLeaders response and stop watching for changes of leaders, once all
+        leadership transfers have finished or the request has timed out."""
         self._leaders.stop()
         return body
 
@@ -186,7 +187,8 @@ class _ElectionRequest:
         return answer
 
     def _election(self, answer: schema.PartitionResult, partition: Partition) -> _Election:
-        """Plan the partition's election, or raise KafkaError if none is needed or possible."""
+        """Plan the transfer of the partition's leadership to its preferred replica, or raise
+        KafkaError if no transfer is needed or possible."""
         if partition.group in self._seen:
             raise KafkaError(ErrorCode.INVALID_REQUEST, "the partition is duplicated")
         self._seen.add(partition.group)

@@ -17,17 +17,18 @@ from partitions.wire import describe_health as schema
 from raftlog.boundary import boundary_of
 
 FORMER_SETTINGS = frozenset({REMOTE_STATE, CONTAINED_EXCEPTIONS, HEALTH_WARNINGS})
-"""Commands of earlier releases get a broker's health by requesting these names in
-DescribeConfigs."""
+"""The command-line tools of earlier quorate releases get a broker's health by requesting these
+pseudo-settings in DescribeConfigs."""
 
 
 def describe(
     services: AdminServices, context: RequestContext, request: schema.DescribeHealthRequest
 ) -> schema.DescribeHealthResponse:
-    """Report the health as this broker knows it, without asking other brokers.
+    """Handle DescribeHealth, which reports the cluster's health as this broker knows it, without
+    asking other brokers.
 
     A client that lacks permissions gets fewer topic names and details, but still everything that
-    the verdict of `quorate cluster status` depends on.
+    `quorate cluster status` needs to decide whether the cluster is healthy.
     """
     sees_details = services.access.is_allowed(context, Operation.DESCRIBE_CONFIGS, CLUSTER)
     if not sees_details:
@@ -44,8 +45,8 @@ def describe(
 
 
 def as_settings(services: AdminServices, context: RequestContext) -> dict[str, str]:
-    """Return the broker's health as values of `FORMER_SETTINGS`, for commands of earlier
-    releases."""
+    """Return the broker's health as pseudo-settings for a DescribeConfigs response, which is how
+    the command-line tools of earlier quorate releases request it."""
     health = _health(services, TopicFilter(services, context))
     findings = [*health.outages, *health.degradations, *health.warnings]
     return {

@@ -1,4 +1,5 @@
-"""Keeps the names of topics that a user may not describe out of our own responses."""
+"""Hides the names of topics that a user may not describe, in the responses to quorate's own admin
+requests, such as the health report."""
 
 from __future__ import annotations
 
@@ -26,8 +27,8 @@ class TopicFilter:
         return self._allowed[topic]
 
     def place(self, topic: str, number: int) -> tuple[str, int]:
-        """Return the topic name and partition number to show to the user. A topic that the user may
-        not describe gets the name `HIDDEN` and a substitute number."""
+        """Return the topic name and partition number to show to the user. For a topic that the user
+        may not describe, return the placeholder "(hidden)" and a substitute number."""
         if self.allows(topic):
             return topic, number
         found = self._services.image().topic(topic)

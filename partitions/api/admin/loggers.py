@@ -60,8 +60,8 @@ def alter_loggers(
 
 
 def _level(operation: ConfigOperation, config: Config) -> str | None:
-    """Validate a change and return the logger's new level, or None if its level is to be
-    removed."""
+    """Validate one requested change of a log level. Return the logger's new level, or None if the
+    request deletes the level that was set for it."""
     if config.name not in NAMES:
         near = suggestion(config.name, NAMES) or f" There are {', '.join(NAMES)}."
         raise KafkaError(

@@ -46,8 +46,12 @@ def require_permissions(
     topic: str,
     configs: Iterable[tuple[str, str | None]],
 ) -> None:
-    """If `configs` set a `delay.target.topic`, require READ on the topic and WRITE on the target,
-    because brokers will deliver the records on the client's behalf."""
+    """Check the extra permissions for making `topic` a delay topic, whose records the brokers
+    deliver to a target topic when they are due.
+
+    If `configs` set `delay.target.topic`, require READ on `topic` and WRITE on the target, because
+    the brokers deliver on the client's behalf.
+    """
     targets = [value.strip() for name, value in configs if name == DELAY_TARGET and value]
     for target in filter(None, targets):
         services.access.require(context, Operation.READ, topic_resource(topic))

@@ -35,8 +35,9 @@ _KINDS = {
 def alter(
     services: AdminServices, context: RequestContext, request: alter_wishes.AlterWishesRequest
 ) -> Answer[alter_wishes.AlterWishesResponse]:
-    """Start or cancel a pending operation. Respond when the controller has recorded it, not when
-    the work is done."""
+    """Handle AlterWishes, which starts or cancels a long-running cluster operation, such as
+    decommissioning or replacing a broker. Respond when the controller has recorded the request, not
+    when the operation has finished."""
     services.access.require(context, Operation.ALTER, CLUSTER)
     if request.action not in _KINDS:
         raise KafkaError(ErrorCode.INVALID_REQUEST, f"the action is not one of {', '.join(_KINDS)}")
@@ -64,8 +65,9 @@ def alter(
 def show(
     services: AdminServices, context: RequestContext, request: list_wishes.ListWishesRequest
 ) -> Answer[list_wishes.ListWishesResponse]:
-    """List the pending operations. The request goes to the controller, which alone knows what
-    blocks them."""
+    """Handle ListWishes, which lists the unfinished long-running cluster operations, such as
+    decommissioning a broker. The request goes to the controller, which alone knows what blocks
+    them."""
     services.access.require(context, Operation.DESCRIBE, CLUSTER)
     body, items = list_wishes.ListWishesResponse(), RequestItems[list_wishes.ListWishesResponse]()
     items.ask(body, {}, "")

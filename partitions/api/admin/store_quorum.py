@@ -19,8 +19,9 @@ UNKNOWN: Final = -1
 
 
 class StoreQuorumView(NamedTuple):
-    """This is one broker's view of the key-value store's Raft group. It is empty if the broker has
-    no replica yet."""
+    """This is what one broker knows about the Raft group that replicates quorate's built-in
+    key-value store: its leader, term, commit index and members. It is empty if the broker has no
+    replica of that group yet."""
 
     leader: int | None = None
     term: int = 0
@@ -28,10 +29,11 @@ class StoreQuorumView(NamedTuple):
     voters: tuple[ReplicaId, ...] = ()
     learners: tuple[ReplicaId, ...] = ()
     serving: frozenset[ReplicaId] = frozenset()
-    """These members of the store are reachable and have an intact replica."""
+    """These members of the key-value store's Raft group are reachable from this broker, and have an
+    intact replica."""
     damage: str = ""
-    """This is the reason why this broker's replica of the store is out of service, or empty if it
-    works."""
+    """This is the reason why this broker's replica of the built-in key-value store is out of
+    service, or empty if it works."""
 
 
 def response(view: StoreQuorumView, now_ms: int) -> schema.DescribeQuorumResponse:

@@ -1,8 +1,9 @@
-"""Handles our own requests about tiered storage: the object store's contents, its owner, and the
-state of partitions.
+"""Handles quorate's own requests about tiered storage: what the object store contains, which
+cluster may write to it, and how far each partition is uploaded.
 
 Thanks to ListStoredFolders and DescribeStoredTopic, `quorate topic restore` needs no credentials
-for the object store. These two read only folder names and manifests, and never another object.
+for the object store. These two read only folder names and manifests (the lists of a partition's
+uploaded segments), and never another object.
 """
 
 from __future__ import annotations
@@ -58,8 +59,8 @@ def list_folders(
     context: RequestContext,
     request: list_stored_folders.ListStoredFoldersRequest,
 ) -> Answer[_Folders]:
-    """Handle ListStoredFolders, which lists the clusters in the object store, or the topics of one
-    cluster."""
+    """Handle ListStoredFolders, which lists the clusters that have data in the object store of
+    tiered storage, or the topics that one cluster has there."""
     gather = Gather[_Folders]()
     body = read_folders(services, context, request.folder, gather)
     return gather.start(body, services.timeouts, context.received_us + TIMEOUT_US)
@@ -70,8 +71,9 @@ def describe_stored(
     context: RequestContext,
     request: describe_stored_topic.DescribeStoredTopicRequest,
 ) -> Answer[_Stored]:
-    """Handle DescribeStoredTopic, which summarizes the manifests of a topic's partitions in the
-    object store."""
+    """Handle DescribeStoredTopic, which summarizes what the object store of tiered storage holds of
+    a topic. It reads each partition's manifest, the object that lists the partition's uploaded
+    segments."""
     gather = Gather[_Stored]()
     body = read_manifests(services, context, request, gather)
     return gather.start(body, services.timeouts, context.received_us + TIMEOUT_US)
@@ -225,8 +227,9 @@ def _tiers(number: int, state: PartitionTiers) -> describe_tiers.PartitionTiers:
 def resume(
     services: AdminServices, context: RequestContext, request: resume_tiering.ResumeTieringRequest
 ) -> resume_tiering.ResumeTieringResponse:
-    """Handle ResumeTiering, which restarts a partition's uploads to the object store after they
-    stopped because the store had objects that the partition's log does not know.
+    """Handle ResumeTiering, which restarts a partition's uploads to the object store. A leader
+    stops them when it finds objects there that do not belong to the partition's log as the leader
+    knows it.
 
     Resuming gives up the records in those objects, so it requires the same permission as
     DeleteRecords.

@@ -1,13 +1,14 @@
-"""Serves the requests of the module `tiering` in the form that commands of earlier releases send:
-disguised as settings.
+"""Serves the requests about tiered storage (see the module `tiering`) in the form that the
+command-line tools of earlier releases send: disguised as settings, with the resource type `STORED`.
 
-DescribeConfigs with one resource of the type STORED names a folder of the object store. The entries
-of the folder "" are the folders of clusters, and the entries of a cluster are its topics. For a
-topic, the request's keys name partitions, and each value summarizes a manifest as JSON, or is null
-if there is none.
+DescribeConfigs with one such resource names a folder of the object store. The folder "" lists the
+folders of clusters, and a cluster's folder lists its topics. For a topic, the request's keys name
+partitions. Each value then summarizes the partition's manifest (the list of its uploaded segments)
+as JSON, or is null if there is none.
 
-IncrementalAlterConfigs with the type STORED resumes tiering. It names a topic, and each entry has a
-partition and the id that was reported when its tiering stopped.
+IncrementalAlterConfigs with this resource type restarts stopped uploads. It names a topic, and each
+of its settings has a partition and the id that the leader reported when it stopped uploading that
+partition.
 """
 
 from __future__ import annotations
@@ -61,7 +62,9 @@ class _Translation(Gather[schema.DescribeConfigsResponse]):
 def describe(
     services: AdminServices, context: RequestContext, resource: schema.DescribeConfigsResource
 ) -> Answer[schema.DescribeConfigsResponse]:
-    """Serve a DescribeConfigs request that stands for ListStoredFolders or DescribeStoredTopic."""
+    """Serve a DescribeConfigs request with which a command-line tool of an earlier release lists a
+    folder of tiered storage's object store, or describes a topic that is stored there. Newer tools
+    send ListStoredFolders or DescribeStoredTopic instead."""
     folder, gather = resource.resource_name, _Translation()
     if "/" in folder:
         gather.keys = resource.configuration_keys or ()

@@ -88,7 +88,8 @@ def _check_create(
 
 
 def _creation(topic: create_topics.CreatableTopic) -> dict[str, Any]:
-    """Convert a requested topic to the item that is sent to the controller."""
+    """Convert one topic of a CreateTopics request to the dict of arguments that is sent to the
+    controller."""
     configs: dict[str, str] = {}
     for config in topic.configs:
         if config.value is None:
@@ -123,8 +124,9 @@ def _show_created(
     values: Mapping[str, Any],
     given: Mapping[str, str],
 ) -> None:
-    """Write the new topic's id, size and settings into its result. The request's own settings are
-    passed as `given`, because after `validate_only` the metadata does not have them."""
+    """Write a new topic's id, number of partitions, replication factor and settings into `answer`,
+    its part of the CreateTopics response. `given` has the settings from the request, which the
+    cluster's metadata lacks if the request was `validate_only`."""
     answer.topic_id = values.get("topic_id", NO_ID)
     resource = topic_resource(answer.name)
     if not services.access.is_allowed(context, Operation.DESCRIBE_CONFIGS, resource):

@@ -17,8 +17,8 @@ from partitions.errors import ErrorCode, KafkaError
 from partitions.security import Operation, group_resource, topic_resource
 
 DESCRIBED_BYTES_MAX = 16 * 1024 * 1024
-"""This limits the members' metadata and assignments in one response. The last group may exceed the
-limit."""
+"""A response that describes groups holds about this many bytes of members' metadata and assignments
+at most. The last group that is described may exceed the limit."""
 
 _Request = (
     wire.consumer_group_describe.ConsumerGroupDescribeRequest
@@ -83,8 +83,9 @@ class Descriptions(Generic[G, D, R]):
     response: Callable[[list[D]], R]
 
     def handle(self, services: GroupServices, context: RequestContext, request: _Request) -> R:
-        """Describe each requested group. The client needs the permission DESCRIBE on all topics
-        that the group names."""
+        """Handle ConsumerGroupDescribe, ShareGroupDescribe or StreamsGroupDescribe. To see a group,
+        the client also needs the permission DESCRIBE on all topics that the group refers to by
+        name."""
 
         def describe(group_id: str) -> tuple[D, int]:
             group = services.groups.find(group_id).get(group_id, self.kind)

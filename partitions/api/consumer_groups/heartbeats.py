@@ -79,7 +79,7 @@ def refuse_faults(faults: dict[str, bool]) -> None:
 @dataclass(frozen=True, slots=True)
 class Heartbeats(Generic[R, A, H]):
     """This is the logic that the handlers of ConsumerGroupHeartbeat, ShareGroupHeartbeat and
-    StreamsGroupHeartbeat share. There is one instance for each of these kinds of groups."""
+    StreamsGroupHeartbeat share. There is one instance for each of the three requests."""
 
     kind: type[Assigned[R, A]]
     empty: Callable[[], H]

@@ -46,8 +46,8 @@ A = TypeVar("A")
 
 
 class VisibleTopics:
-    """This shows the cluster's topics to a group coordinator. A pattern matches only topics that
-    the client may describe."""
+    """This gives a group coordinator the cluster's topics, for handling one client's request. A
+    subscription by regular expression matches only the topics that this client may describe."""
 
     def __init__(self, services: GroupServices, context: RequestContext) -> None:
         self._access = services.access
@@ -80,7 +80,8 @@ class _Waiting(CancellablePending[R], Generic[A, R]):
         self._respond = respond
 
     def answered(self, answer: A) -> None:
-        """Send the group's answer to the client, unless the client has disconnected."""
+        """Complete the pending JoinGroup or SyncGroup response with the coordinator's `answer`,
+        unless the client has disconnected."""
         if not self.done:
             self.resolve_with(lambda: self._respond(answer))
 
@@ -240,7 +241,8 @@ def _synced(answer: SyncAnswer) -> sync_group.SyncGroupResponse:
 def heartbeat(
     services: GroupServices, context: RequestContext, request: heartbeats.HeartbeatRequest
 ) -> Answer[heartbeats.HeartbeatResponse]:
-    """Extend the member's session; the answer tells the member to rejoin if necessary."""
+    """Handle Heartbeat, which keeps a member of a classic consumer group from timing out. The
+    response's error code tells the member to rejoin if necessary."""
     coordinator = find_coordinator(services, context, request.group_id, Operation.READ)
     ask = HeartbeatRequest(request.member_id, request.generation_id, request.group_instance_id)
     error = coordinator.or_empty(request.group_id).heartbeat(ask)

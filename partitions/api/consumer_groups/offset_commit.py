@@ -45,8 +45,8 @@ TRANSACTION_TOPIC_ID_VERSION = 6
 """From this version, TxnOffsetCommit has topic ids, and the same errors as OffsetCommit
 (KIP-1319)."""
 INT64_MAX = 2**63 - 1
-"""This is the latest expiry time that a record can hold. Clients request later ones to keep an
-offset for ever."""
+"""This is the latest expiry time that can be stored with a committed offset. Clients that want to
+keep an offset for ever request a retention that would end even later."""
 
 _Part = plain.OffsetCommitRequestPartition | txn.TxnOffsetCommitRequestPartition
 _Result = plain.OffsetCommitResponsePartition | txn.TxnOffsetCommitResponsePartition
@@ -150,9 +150,9 @@ class _Wanted:
         )
 
     def _history(self, topic: Topic, partition: int) -> int:
-        """Return the epoch to store with a committed offset, which later shows whether the
-        partition's log was truncated after the commit, by a forced recovery or a restore from
-        backup.
+        """Return the partition's leader epoch to store with a committed offset, or 0 if its log was
+        never truncated by a forced recovery or a restore from backup. The stored epoch later shows
+        whether such a truncation came after the commit.
 
         A broker that has just started may not know of the latest such truncation, so the result is
         never lower than the epoch stored with the group's previous commit.

@@ -72,8 +72,8 @@ class _GroupFetch(NamedTuple):
     asked: _Asked
     result: _Result
     stable: bool
-    """If true, an offset that an open transaction has changed gets UNSTABLE_OFFSET_COMMIT
-    (KIP-447)."""
+    """This is the request's `require_stable`. If it is true, a partition whose offset has been
+    committed in a transaction that is still open gets UNSTABLE_OFFSET_COMMIT (KIP-447)."""
 
     def start(self, gather: Gather[fetching.OffsetFetchResponse]) -> None:
         """Start to fill in one group's part of the OffsetFetch response, and make `gather` wait for
@@ -134,10 +134,10 @@ class _GroupFetch(NamedTuple):
 
     def _positions(self, coordinator: GroupCoordinator) -> Iterator[tuple[int, int | None]]:
         """For each requested partition in which the consumer group has a committed offset, yield
-        the partition's Raft group id and the epoch stored with that offset.
+        the partition's Raft group id and the leader epoch that the broker stored with that offset.
 
-        The epoch shows whether a forced recovery or a restore has truncated the log since the
-        commit.
+        That epoch shows whether the log has been truncated since the commit, by a forced recovery
+        (after the loss of a majority of replicas) or by a restore from backup.
         """
         rewinds, offsets = self.services.groups.rewinds, coordinator.offsets(self.asked.group_id)
         partitions: Iterable[TopicPartition] = offsets
@@ -173,8 +173,8 @@ class _GroupFetch(NamedTuple):
         return stored._replace(offset=offset, leader_epoch=-1) if rewinds.knows(group) else stored
 
     def _fill(self, coordinator: GroupCoordinator) -> None:
-        """Write the requested offsets into the result, or all of the group's offsets if no topics
-        are named."""
+        """Write the consumer group's committed offsets into its part of the OffsetFetch response:
+        those of the requested partitions, or all of them if the request names no topics."""
         group_id, result = self.asked.group_id, self.result
         offsets = coordinator.offsets(group_id)
 
@@ -222,8 +222,9 @@ class _GroupFetch(NamedTuple):
                 yield _Topic(name, b"" if topic is None else topic.topic_id, sorted(partitions))
 
     def _wanted(self) -> Iterator[_Topic]:
-        """Yield the requested topics with each partition only once, since an offset's metadata may
-        be long."""
+        """Yield the topics that the OffsetFetch names, without duplicate partitions. Duplicates
+        could make the response very large, since the metadata string of a committed offset may be
+        long."""
         services, context = self.services, self.context
         by_id = context.api_version >= TOPIC_ID_VERSION
         once: dict[tuple[str, bytes], dict[int, None]] = {}
@@ -301,7 +302,8 @@ def refuse_fetch(
 def delete(
     services: GroupServices, context: RequestContext, request: offset_delete.OffsetDeleteRequest
 ) -> Answer[offset_delete.OffsetDeleteResponse]:
-    """Delete offsets, except of topics that the group's members subscribe to."""
+    """Handle OffsetDelete, which deletes a consumer group's committed offsets, except in topics
+    that its members subscribe to."""
     group_id = request.group_id
     coordinator = find_coordinator(services, context, group_id, Operation.DELETE)
     in_use = _topics_in_use(coordinator, group_id)

@@ -20,10 +20,11 @@ def handle(
     context: RequestContext,
     request: schema.DescribeCommittedSequenceRequest,
 ) -> Answer[schema.DescribeCommittedSequenceResponse]:
-    """Return the producer's last sequence number in the partition, once that answer is final.
+    """Handle DescribeCommittedSequence, which returns a producer's last sequence number in a
+    partition, so that the producer learns whether its last batch was committed.
 
-    A majority first confirms the leadership, because a deposed leader may lack the batch. An
-    uncommitted batch gives an error, because it may still be lost.
+    A majority first confirms that this broker still leads, because a deposed leader may lack that
+    batch. A batch that is appended but not committed gives an error, because it may still be lost.
     """
     services.access.require(context, Operation.WRITE, topic_resource(request.topic))
     topic = services.image().topic(request.topic)

@@ -1,5 +1,5 @@
-"""Applies a target topic's rules to its delay topic, so that a record that the target would refuse
-later is refused when it is produced."""
+"""Applies the limits of a target topic to the delay topic that holds records for it until they are
+due. A record that the target would refuse on delivery is thus refused when it is produced."""
 
 from __future__ import annotations
 
@@ -13,8 +13,9 @@ from partitions.api.framework.leader_calls import BATCH_BYTES_MAX
 
 
 class DelayTopicRules:
-    """This combines the settings of a delay topic with those of the topics to which it delivers. A
-    deleted target adds no rules."""
+    """This combines the settings of a delay topic (one that holds records until they are due) with
+    those of the target topics to which it delivers them. A deleted target topic adds no
+    restrictions."""
 
     def __init__(
         self, image: Callable[[], MetadataImage], layers: Callable[[], BrokerLayers]
@@ -48,8 +49,9 @@ class DelayTopicRules:
         return checking[-1:] or [topic, *list(targets)[-1:]]
 
     def _targets(self, config: TopicConfig) -> dict[str, TopicConfig]:
-        """Return the settings of each topic in the chain of targets, since a target can be a delay
-        topic itself. The chain never has a cycle."""
+        """Return, by name, the settings of every topic that a delay topic's records pass through
+        when they are due. These are its target topic and, if that is a delay topic too, that
+        topic's target, and so on. The chain never has a cycle."""
         found, topics = {}, self._image().topics
         while (target := topics.get(bytes.fromhex(config.delay_target_id))) is not None:
             config = found[target.name] = self.config(target.name)

@@ -65,9 +65,10 @@ certainly appended none of its batches."""
 
 
 class DelayedDeliveries:
-    """This delivers the due records of a broker's delay topics to the leaders of their target
-    topics, and appends the records delivered to the partitions that this broker leads. It
-    implements `partitions.delays.targets.Targets`."""
+    """This moves the records of delay topics, once they are due, to the target topics for which
+    they are meant. It sends the records of this broker's delay topics to the targets' leaders, and
+    appends those that arrive for partitions that this broker leads. It implements
+    `partitions.delays.targets.Targets`."""
 
     def __init__(
         self,
@@ -248,8 +249,9 @@ def _reply_as_leader(replica: Replica, reply: Reply, result: Sequence[int] | Kaf
     """Send `result` to `reply` once a majority has confirmed that `replica` still leads, or else
     send NOT_LEADER_OR_FOLLOWER.
 
-    This is used when a delay topic's leader only asks for the last sequence number that it has
-    delivered to this partition. A deposed leader could report a number that is too low.
+    This is used when the leader of a delay topic (which delivers its records to this partition when
+    they are due) sends no records, and only asks for the last sequence number that has arrived. A
+    deposed leader could report a number that is too low.
     """
     deposed = KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER, "its leader has changed")
     replica.confirm(lambda leads: reply(result if leads else deposed))

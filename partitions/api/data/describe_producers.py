@@ -35,8 +35,8 @@ def handle(
 
 
 class _Listing:
-    """This builds the results of one DescribeProducers request, and enforces `PRODUCERS_MAX` across
-    them."""
+    """This builds the per-partition results of one DescribeProducers request, and limits the total
+    number of producers that they list."""
 
     def __init__(self, services: DataServices, context: RequestContext) -> None:
         self._services = services

@@ -101,8 +101,9 @@ class _NoTurn(Exception):
 
 
 class FetchPlan:
-    """This is a resolved Fetch request. It has all that repeated reads need, without the request's
-    body."""
+    """This holds a Fetch request whose replicas and permissions have been looked up. A long poll
+    can read the requested partitions from it repeatedly, without keeping the request's bytes in
+    memory."""
 
     __slots__ = (
         "_context",
@@ -219,8 +220,9 @@ class FetchPlan:
             target.replica, target.error = None, error.with_traceback(None)
 
     def doubtful(self, now_us: int) -> list[Replica]:
-        """Return the leader replicas that may have been deposed, whose leadership must be confirmed
-        before the response."""
+        """Return this broker's leader replicas among the Fetch's partitions that have not heard
+        from a majority lately. They may have been deposed, so their leadership must be confirmed
+        before the Fetch responds."""
         unheard = self._services.partitions.unheard(self._led(), now_us)
         if not unheard:
             return []
@@ -233,8 +235,8 @@ class FetchPlan:
                 yield target.replica.group
 
     def refuse(self, groups: set[int]) -> None:
-        """Fail the partitions of these Raft groups, because this broker's leadership of them was
-        not confirmed."""
+        """Give an error to the Fetch's partitions whose Raft group ids are in `groups`, because no
+        majority has confirmed that this broker still leads them."""
         for target in self.targets:
             if target.replica is not None and target.replica.group in groups:
                 target.replica, target.error = None, not_confirmed()
@@ -280,8 +282,8 @@ class FetchPlan:
         """Read all partitions of the Fetch, and return their results.
 
         If some have to wait for I/O or for a later iteration of the event loop, return a `Reading`
-        instead, which finishes the job. If nothing has changed for a fetch session, the list of
-        results is empty.
+        instead, which reads those partitions later. If nothing has changed for a fetch session, the
+        list of results is empty.
         """
         if self._session is not None and all(
             target.is_quiet(self.isolation) for target in self.targets
@@ -486,8 +488,8 @@ class FetchPlan:
         return answer
 
     def failed(self, target: FetchTarget, error: KafkaError) -> _Part:
-        """Build a partition's result for an error, with the current leader where the client can use
-        it."""
+        """Build one partition's part of the Fetch response for `error`. It names the current leader
+        if the client can use that to retry at the right broker (KIP-951)."""
         code = error.code
         if code is ErrorCode.KAFKA_STORAGE_ERROR:
             if self._context.api_version < STORAGE_ERROR_VERSION:
@@ -534,7 +536,8 @@ class FetchPlan:
         )
 
     def _endpoints(self, answers: list[_Part]) -> list[schema.NodeEndpoint]:
-        """Return the addresses of the leaders that the partitions' results name (KIP-951)."""
+        """Return the addresses of the brokers that `answers`, the per-partition results of a Fetch,
+        report as current leaders (KIP-951)."""
         nodes: dict[int, None] = {}
         for answer in answers:
             if answer.current_leader is not None:
@@ -620,8 +623,8 @@ class Reading:
         self._go_on()
 
     def hurry(self) -> None:
-        """Lower `min_bytes` to 1, so that any record completes the response. Call this when the
-        Fetch's `max_wait` has passed."""
+        """Make this unfinished Fetch respond as soon as it has any record, by lowering its
+        `min_bytes` to 1. Call this when the Fetch's `max_wait` has passed."""
         self._min_bytes = 1
         self._go_on()
 

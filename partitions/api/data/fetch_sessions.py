@@ -24,7 +24,8 @@ FIRST_EPOCH, FINAL_EPOCH = 0, -1
 client's old session."""
 EPOCH_MAX: Final = 2**31 - 1
 EVICTED_AFTER_US: Final = 120_000_000
-"""A session that has been unused for this long may be evicted for a new one, as in Kafka."""
+"""A fetch session that has been unused for this long may be evicted to make room for a new one, as
+in Kafka."""
 PARTITIONS_MAX: Final = 50_000
 """All fetch sessions of a broker together hold at most this many partitions. That takes 28 MB of
 memory, or twice as much if each partition belongs to another topic with a long name."""
@@ -117,8 +118,8 @@ class FetchSessions:
             self.partitions -= session.size
 
     def _begin(self, context: RequestContext, request: schema.FetchRequest) -> FetchSession | None:
-        """Open a session, evicting idle ones if necessary. Return None if the cache has no
-        space."""
+        """Open a fetch session for the request, evicting idle sessions if necessary. Return None if
+        the broker's limits on fetch sessions leave no room for it."""
         sessions, slots = self._sessions, self._settings.fetch_sessions_max
         size = sum(len(topic.partitions) for topic in request.topics)
         while len(sessions) >= slots or self.partitions + size > PARTITIONS_MAX:

@@ -1,5 +1,5 @@
-"""Represents one partition of a Fetch. A `FetchPlan` reads it, and a fetch session keeps it between
-requests."""
+"""Represents one requested partition of a Fetch: the offset to read from, and the replica to read
+or an error. A fetch session keeps these objects between requests."""
 
 from __future__ import annotations
 

@@ -25,8 +25,9 @@ _A = TypeVar("_A")
 _R_co = TypeVar("_R_co", covariant=True)
 
 Result = tuple[list[_A], int, bool]
-"""A read returns the partitions' results, the bytes that count towards `min_bytes`, and whether an
-error forces a response."""
+"""This is the outcome of reading all partitions of a Fetch or ShareFetch once: the result of each
+partition, the number of bytes that count towards `min_bytes`, and whether an error forces an
+immediate response."""
 
 
 class LongRead(Protocol[_A]):
@@ -40,7 +41,8 @@ class LongRead(Protocol[_A]):
 
 
 class Plan(Protocol[_A, _R_co]):
-    """This is a resolved Fetch or ShareFetch request, which a long poll can read repeatedly."""
+    """This is the interface through which a long poll repeatedly reads the partitions of a Fetch or
+    ShareFetch request, whose replicas and permissions have already been looked up."""
 
     @property
     def targets(self) -> Sized:
@@ -52,26 +54,30 @@ class Plan(Protocol[_A, _R_co]):
         or another result. Return the functions that unregister the callback."""
 
     def refresh(self) -> None:
-        """Look up the leaders and check the permissions again, since they may have changed during
-        the poll."""
+        """Look up the leaders of the requested partitions and check the client's permissions again,
+        since both may have changed while the long poll waited."""
 
     def doubtful(self, now_us: int) -> list[Replica]:
-        """Return the leader replicas that may have been deposed, whose leadership must be confirmed
-        before the response."""
+        """Return this broker's leader replicas among the requested partitions that have not heard
+        from a majority lately. They may have been deposed, so their leadership must be confirmed
+        before the long poll responds."""
 
     def refuse(self, groups: set[int]) -> None:
-        """Fail the partitions of these Raft groups, because this broker's leadership of them was
-        not confirmed."""
+        """Give an error to the requested partitions whose Raft group ids are in `groups`, because
+        no majority has confirmed that this broker still leads them."""
 
     def read(self) -> Result[_A] | LongRead[_A]:
-        """Read all partitions, or return a `LongRead` if the read cannot finish at once."""
+        """Read all partitions of the Fetch or ShareFetch, and return their results. If some must
+        wait for I/O or for a later iteration of the event loop, return a `LongRead`, which finishes
+        reading them later."""
 
     def body(self, answers: list[_A]) -> _R_co:
         """Build the response from the partitions' results."""
 
 
 class PollServices(Protocol):
-    """A long poll uses these parts of `DataServices`, or of the share groups' services."""
+    """These are the parts of the broker that the long poll of a Fetch or ShareFetch uses, such as
+    the event loop, the disk readers and the memory limits."""
 
     @property
     def reactor(self) -> Reactor: ...
@@ -137,15 +143,17 @@ class FetchWait(CancellablePending[R], Generic[_A, R]):
         self._scheduled = self._expired = self._is_confirming = False
         self._reading: LongRead[_A] | None = None
         self._is_outdated = False
-        """This is true if a partition has changed while an unfinished read (`_reading`) was
-        waiting. If that read brings too little, the partitions are read again."""
+        """This is true if a requested partition has changed while the long poll's current read was
+        waiting, for example for the disk. If that read brings too few bytes, the partitions are
+        read again."""
         self._watches: list[Callable[[], None]] = []
         self._timer = services.reactor.call_at(until_us, self._expire)
         if watches:
             self._watch()
 
     def cancel(self) -> None:
-        """Drop the poll's watches, timer and memory, because the client has disconnected."""
+        """End the long poll without a response, because the client has disconnected. Unregister its
+        callbacks for new records, cancel its timer, and release its reserved memory."""
         self.done = True
         self._release()
 

@@ -36,8 +36,9 @@ class IdleDelays:
         self._second = self._looks = 0
 
     def look(self, replica: Replica, batch: memoryview, now_ms: int) -> None:
-        """Warn if a batch for an ordinary topic has a delay header. Call this for topics whose
-        names begin with `DELAY_PREFIX`."""
+        """Note the topic for a health warning if `batch` has a header that requests delayed
+        delivery, although the topic is not configured to delay records. Call this for topics whose
+        names begin with `delay.`."""
         if replica.config.kind is not ORDINARY:
             return
         if now_ms // 1000 != self._second:
@@ -54,8 +55,9 @@ class IdleDelays:
             del self._seen_ms[next(iter(self._seen_ms))]
 
     def topics(self, image: MetadataImage, now_ms: int) -> list[str]:
-        """Return the topics that got records with a delay in the last day, and still are not delay
-        topics."""
+        """Return the ordinary topics that, within the last day, received records with a header that
+        requests delayed delivery. Only a topic that is configured as a delay topic honours such a
+        header."""
         names = [
             image.topics[topic_id].name
             for topic_id, seen_ms in self._seen_ms.items()
@@ -65,8 +67,9 @@ class IdleDelays:
 
 
 def _has_delay(batch: memoryview) -> bool:
-    """Search the batch's bytes for the delay headers' names, each after its encoded length. No
-    record is decoded."""
+    """Return whether the batch seems to contain a record header that requests delayed delivery. No
+    record is decoded: the bytes are searched for the names of those headers, each after its encoded
+    length."""
     try:
         data = bytes(decompress(parse_header(batch).codec, batch[HEADER_BYTES:], LOOKED_BYTES))
     except KafkaError:

@@ -27,13 +27,14 @@ from partitions.security import CLUSTER, Operation, topic_resource
 from partitions.wire import import_batches as schema
 
 ENTRIES_MAX: Final = 2048
-"""Once a request has appended this many Raft entries, its remaining partitions only report where
-their logs end."""
+"""One ImportBatches request (which appends batches copied from another log) stops appending after
+this many Raft entries. For its remaining partitions, the response only reports where their logs
+end."""
 
 
 class _Import(Gather[schema.ImportBatchesResponse]):
-    """This serves one ImportBatches request, and completes its response when all partitions are
-    committed."""
+    """This serves one ImportBatches request, which appends batches copied from another log at their
+    original offsets. It responds when the batches of all partitions are committed."""
 
     __slots__ = ("_context", "_entries", "_services")
 

@@ -51,8 +51,8 @@ _SINCE = {
 HIGH_WATERMARK = -1
 """In DeleteRecords, this offset means all committed records."""
 SEARCH_US = 20_000_000
-"""The searches of one ListOffsets may take this long. Unfinished partitions then get a retriable
-error."""
+"""The searches by timestamp of one ListOffsets request may take this long in total. Partitions
+whose search has not finished by then get a retriable error."""
 NOT_AVAILABLE_VERSION = 5
 """Clients before this version of ListOffsets do not know OFFSET_NOT_AVAILABLE, and get another
 retriable error (KIP-207)."""
@@ -60,7 +60,8 @@ TURN_US = 2_000
 """A ListOffsets searches by timestamp for at most this long at a time, and then lets other work
 run, because searches decode batches on the event loop."""
 WAITING_MAX = 4
-"""At most this many searches of one ListOffsets wait for the disk at the same time."""
+"""At most this many searches by timestamp of one ListOffsets request wait for the disk at the same
+time."""
 _READ_COMMITTED = 1
 
 
@@ -138,7 +139,8 @@ class _Listing(Gather[wire.list_offsets.ListOffsetsResponse]):
         self._context = context
         self._isolation = request.isolation_level
         self._lost: set[int] = set()
-        """These are the Raft groups for which this broker's leadership was not confirmed."""
+        """These are the Raft group ids of the requested partitions for which no majority has
+        confirmed that this broker still leads them."""
         self._left: deque[_Part] = deque()
         self._waiting = 0
         knows = context.api_version >= NOT_AVAILABLE_VERSION
@@ -164,8 +166,9 @@ class _Listing(Gather[wire.list_offsets.ListOffsetsResponse]):
         return self.start(self._response, self._services.timeouts, until_us)
 
     def confirmed(self, lost: set[int]) -> None:
-        """Start the lookups, now that this broker's leadership is confirmed for all Raft groups
-        except `lost`."""
+        """Start to look up the offsets that the ListOffsets requests. This is called after the
+        broker has asked majorities to confirm that it still leads the partitions. `lost` has the
+        Raft group ids of those for which that failed."""
         self._lost = lost
         self._later(None, None)
 

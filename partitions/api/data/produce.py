@@ -135,10 +135,11 @@ class _Produce(Gather[schema.ProduceResponse]):
         self._context = context
         self._checks = RecordChecks(services.settings.validates_records)
         self._endpoints: dict[int, schema.NodeEndpoint] = {}
-        """This has the addresses of the leaders that the partitions' results name, by broker id."""
+        """This has the address of each broker that the Produce response reports as a partition's
+        current leader (KIP-951), by broker id."""
         self._moving: list[tuple[Topic, _Part]] = []
-        """These are the results of refused batches that wait until their partition's new leader is
-        known."""
+        """These are the response's entries for batches that were rejected because this broker is
+        handing over the partition's leadership. Each waits until it can name the new leader."""
         self._late_us = 0
         """At this time, the Produce response stops waiting to learn the new leaders of the
         partitions whose leadership this broker is handing over (`_moving`)."""
@@ -388,8 +389,9 @@ class _Produce(Gather[schema.ProduceResponse]):
             self.fill(topic, answer, outcome)
 
     def _code_after_refused(self, replica: Replica, header: BatchHeader) -> ErrorCode | None:
-        """Return the error code for a batch that directly follows a refused one, or None for any
-        other batch."""
+        """Return the error code for a batch whose sequence number directly follows that of a
+        refused batch of the same producer, or None for any other batch. Appending such a batch
+        would leave a gap in the producer's sequence."""
         refused = self._services.refused_batches
         if header.base_sequence <= 0 or not len(refused):
             return None
@@ -489,7 +491,9 @@ class _Produce(Gather[schema.ProduceResponse]):
         super().cancel()
 
     def finish(self, body: schema.ProduceResponse) -> schema.ProduceResponse:
-        """Add the leaders' addresses, which may have become known in the meantime."""
+        """Complete the Produce response `body` by adding the addresses of the new leaders to which
+        it redirects the client (KIP-951). They may have become known while the response was
+        pending."""
         self._leaders.stop()
         body.node_endpoints = list(self._endpoints.values())
         return body
@@ -551,10 +555,12 @@ def accepted(
     header: BatchHeader | None = None,
     rules: TopicConfig | None = None,
 ) -> tuple[memoryview, BatchHeader]:
-    """Validate a batch, and return it with its header in the form in which the topic stores it.
+    """Validate a produced batch, and return it with its header in the form in which the topic
+    stores it.
 
-    Raise KafkaError if the topic refuses the batch. For a delay topic, `rules` are the settings
-    that include its target's limits.
+    Raise KafkaError if the topic refuses the batch. A delay topic later delivers its records to
+    another topic; for a delay topic, `rules` are its settings combined with that other topic's
+    limits.
     """
     header, rules = _checked(replica, records, header), rules or replica.config
     if rules is not replica.config and len(records) > rules.max_message_bytes:

@@ -29,7 +29,8 @@ from partitions.records.scan import (
 RECORDS_MAX = 100_000
 """At most this many records of one request are decoded, which blocks the event loop for 0.1 s."""
 NAMED_MAX = 10_000
-"""One response names at most this many refused records."""
+"""A Produce response lists at most about this many invalid records individually, each with its
+index and error message (KIP-467)."""
 _EXPANDED_RECORD_BYTES = 80
 """For the limit on the records that one Produce request may decode (`RECORDS_MAX`), a batch counts
 as at least one record for each this many bytes by which decompression makes it grow."""
@@ -41,7 +42,8 @@ _NO_KEY_FOR_TARGET = "has no key, and the target of this delay topic is compacte
 
 
 class RecordsRefused(KafkaError):
-    """A batch is refused because of some of its records."""
+    """This error refuses a produced batch because some of its records are invalid, and lists those
+    records (KIP-467)."""
 
     def __init__(
         self,
@@ -59,8 +61,8 @@ class RecordsRefused(KafkaError):
 
 
 class Starts:
-    """This holds the first bytes of a batch's keys and values, in which `schema_checks` looks for
-    schema ids."""
+    """This holds the first bytes of each key and value in a batch. Serializers put a record's
+    schema registry id there, so these bytes are enough for schema validation."""
 
     __slots__ = ("keys", "may_have_headers", "values")
 
@@ -72,12 +74,13 @@ class Starts:
 
 
 class _TooMuchWork(KafkaError):
-    """The batch was not checked, because decoding it would block the event loop for too long."""
+    """This error means that a produced batch's records were not validated, because decoding them
+    would block the event loop for too long."""
 
 
 class RecordChecks:
-    """This checks the records of one Produce request. It limits their number, because a few hundred
-    bytes may decompress to a million records."""
+    """This validates the records in the batches of one Produce request. It limits how many records
+    it decodes, because a few hundred bytes may decompress to a million records."""
 
     __slots__ = ("_always", "_left", "_names_left", "starts")
 
@@ -95,12 +98,13 @@ class RecordChecks:
     def check(
         self, batch: memoryview, header: BatchHeader, config: TopicConfig, now_ms: int
     ) -> tuple[memoryview, BatchHeader]:
-        """Check a batch's records where necessary, and return the batch as it is to be stored. It
-        may be changed in place.
+        """Validate a produced batch's records where necessary, and return the batch as it is to be
+        stored. It may be changed in place.
 
         Raise KafkaError with INVALID_RECORD, INVALID_TIMESTAMP, CORRUPT_MESSAGE or
-        MESSAGE_TOO_LARGE. If earlier batches have used up the request's limit, the code is
-        NOT_ENOUGH_REPLICAS, which makes producers retry.
+        MESSAGE_TOO_LARGE. One Produce request may have only a limited number of records decoded. If
+        its earlier batches have used that up, the code is NOT_ENOUGH_REPLICAS, which makes
+        producers retry.
         """
         self.starts = None
         has_schemas = (
@@ -204,7 +208,8 @@ class RecordChecks:
 
 
 def _is_plausible(header: BatchHeader, accepted: range) -> bool:
-    """Return whether the header's timestamps can be trusted in place of those of the records."""
+    """Return whether the first and the maximum timestamp in a batch's header look valid for the
+    range `accepted`, so that the records need not be decoded to check their timestamps."""
     first, latest = header.base_timestamp, header.max_timestamp
     if header.attributes & APPEND_TIME:
         return False

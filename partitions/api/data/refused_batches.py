@@ -50,7 +50,8 @@ class RefusedBatches:
         return len(self._last)
 
     def note(self, origin: Origin, header: BatchHeader, error: ErrorCode) -> None:
-        """Record a batch that was not appended, or whose result is unknown."""
+        """Remember that an idempotent producer's batch was not appended, or that its outcome is
+        unknown, so that the batch with the next sequence number is refused too."""
         if header.producer_id < 0 or header.base_sequence < 0:
             return
         following = (header.last_sequence + 1) & _SEQUENCE_MASK

@@ -36,10 +36,11 @@ STALE_US: Final = 60_000_000
 schema registry. After that, produced batches that use it wait for a new lookup."""
 KNOWN_MAX: Final = 100_000
 ASKED_MAX: Final = 100
-"""One lookup in the registry covers at most this many schemas."""
+"""One query to the schema registry asks about at most this many schemas."""
 WAITING_BYTES_MAX: Final = 64 * 1024 * 1024
 _BATCH_BYTES, _RECORD_BYTES = 2048, 64
-"""These estimate the memory of a waiting batch, and of each of its records, besides their data."""
+"""These estimate the memory overhead, in bytes, of a produced batch that waits for the schema
+registry, and of each of its records. The batch's own data is counted separately."""
 _SIZES: Final = {b"\0": 5, b"\1": 17}
 
 Origin = tuple[int, int]
@@ -56,8 +57,9 @@ class Use(NamedTuple):
     field: str
     strategy: str
     schema: bytes
-    """This identifies the schema as the record does: the byte 0 followed by a schema id, or the
-    byte 1 followed by a GUID. It is empty for a record that names no schema."""
+    """This identifies a schema of the schema registry in the form that records use: the byte 0
+    followed by a schema id, or the byte 1 followed by a GUID. It is empty for a record that names
+    no schema."""
 
 
 class Lookup(Protocol):
@@ -77,16 +79,17 @@ class _Waiting:
     batch: bytearray
     size: int
     unchecked: dict[Use, list[int]]
-    """This maps each schema that is still to be checked to the indexes of the records that use
-    it."""
+    """This maps each schema that still has to be looked up in the schema registry to the indexes of
+    the batch's records that use it."""
     go_on: Continue
     refused: dict[Use, list[int]] = field(default_factory=dict)
     failure: str = ""
 
 
 class SchemaChecks:
-    """This validates the schemas of produced batches for one broker, with a cache, and queues the
-    batches that need a lookup."""
+    """This checks that the schemas named by produced records are registered for their topic in the
+    schema registry. It caches the registry's answers for one broker, and holds back the batches
+    that need a lookup."""
 
     def __init__(
         self, reactor: Reactor, lookup: Lookup, subject_topics: Callable[[str, str], list[str]]

@@ -40,12 +40,14 @@ class _Waiting:
     def __init__(
         self, replica: Replica, header: BatchHeader, has_own_epoch: bool, go_on: Continue
     ) -> None:
-        """`has_own_epoch` is true if the producer's epoch changes with every transaction
-        (KIP-890)."""
+        """Hold a produced batch until the transaction coordinator has answered, and then call
+        `go_on` with its error code. `has_own_epoch` is true if the producer's epoch changes with
+        every transaction (KIP-890)."""
         self.replica = replica
         self.header = header
         self.error: ErrorCode | None = None
-        """This is the coordinator's verdict on the batch, or None until it has arrived."""
+        """This is the transaction coordinator's answer to whether the batch may be appended: NONE
+        if it may, or an error code. It is None until the answer has arrived."""
         self._last_batch = replica.last_batch_of(header.producer_id)
         self._has_own_epoch = has_own_epoch
         self._go_on = go_on
@@ -74,7 +76,8 @@ class WaitingBatches:
 
     def __init__(self) -> None:
         self._queues: dict[tuple[int, int], deque[_Waiting]] = {}
-        """There is one queue for each partition's Raft group and producer id."""
+        """These are the batches that wait for the transaction coordinator, in their order of
+        arrival. The key is the partition's Raft group id and the producer id."""
 
     def __len__(self) -> int:
         return len(self._queues)
@@ -95,8 +98,9 @@ class WaitingBatches:
         self._queues.setdefault(key, deque()).append(waiting)
 
     def answered(self, waiting: _Waiting, error: ErrorCode) -> None:
-        """Record the coordinator's verdict on a batch, and release the batches at the head of its
-        queue that have one."""
+        """Record the transaction coordinator's answer `error` for a waiting batch. Then pass on
+        that producer's batches for the partition, in order, up to the first one that has no answer
+        yet."""
         waiting.error = error
         key = waiting.replica.group, waiting.header.producer_id
         queue = self._queues[key]

@@ -41,15 +41,16 @@ FIXED_FEATURES = (
     # With 2, clients use the transactions of KIP-890.
     ("transaction.version", 0, 2),
 )
-"""Each of these Kafka features is given by its name, first level and last level. The last level is
-always in force."""
+"""ApiVersions reports these feature flags of Kafka, each given by its name and its lowest and
+highest supported level. The highest level is always reported as finalized."""
 GROUP_FEATURES = {
     "group.version": (CONSUMER_GROUPS,),
     "share.version": (CONSUMER_GROUPS, DEAD_LETTERS),
     "streams.version": (STREAMS_GROUPS,),
 }
-"""For each of Kafka's group features, this lists the `quorate.version` that its levels 1, 2 and so
-on require."""
+"""This maps each of Kafka's feature flags for groups to the levels of `quorate.version` (the
+cluster's own feature level) that it needs: the first for the flag's level 1, the second for its
+level 2, and so on."""
 NO_NODE = -1
 
 
@@ -135,8 +136,8 @@ _SUPPORTED = tuple(
 
 
 def _check_route(services: DiscoveryServices, request: schema.ApiVersionsRequest) -> None:
-    """Refuse a client that expects another broker, which happens when an address has been
-    reassigned."""
+    """Raise KafkaError if the ApiVersions request names a cluster id and node id other than this
+    broker's (KIP-1242). That happens when a broker's address has been given to another broker."""
     if (request.cluster_id is None) != (request.node_id == NO_NODE):
         raise KafkaError(ErrorCode.INVALID_REQUEST, "cluster_id and node_id: give both or neither")
     meant = (request.cluster_id, request.node_id)

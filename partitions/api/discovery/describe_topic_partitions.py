@@ -71,8 +71,9 @@ class _Page:
         self.next_cursor: schema.Cursor | None = None
 
     def fill(self, names: list[str], first_topic: str, first_partition: int, named: bool) -> None:
-        """Add topics until the page is full. If the client has `named` them, those that it may not
-        describe get an error instead of being left out."""
+        """Add the topics in `names` to the DescribeTopicPartitions response, until it has reached
+        its limit of partitions. `named` is true if the client has listed them in its request; those
+        that it may not describe then get an error instead of being left out."""
         access = self._services.access
         may_see = access.may_access if named else access.is_allowed
         unfinished = self._services.unfinished_topics()
@@ -102,8 +103,8 @@ class _Page:
         return answer
 
     def _add(self, topic: Topic, first: int) -> bool:
-        """Add the topic's partitions from `first` on, and return whether all of them fit into the
-        page."""
+        """Add the topic's partitions from number `first` on to the DescribeTopicPartitions
+        response, and return whether all of them fit within its limit of partitions."""
         end = min(len(topic.partitions), first + self._partitions_left)
         partitions = [self._partition(topic, number) for number in range(first, end)]
         self._partitions_left -= len(partitions)

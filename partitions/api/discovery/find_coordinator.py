@@ -37,8 +37,9 @@ _SHARE_KEY = re.compile(r".+:[\w-]{22}:\d{1,10}", re.ASCII | re.DOTALL)
 def handle(
     services: DiscoveryServices, context: RequestContext, request: schema.FindCoordinatorRequest
 ) -> Answer[schema.FindCoordinatorResponse]:
-    """Find the coordinators, once their internal topic exists or its creation has failed. The
-    creation continues if the client disconnects."""
+    """Handle FindCoordinator. If the internal topic of the requested kind of coordinator, such as
+    `__consumer_offsets`, is missing, create it first, and respond once it exists or its creation
+    has failed. The creation continues if the client disconnects."""
     if request.key_type not in (GROUP, TRANSACTION, SHARE):
         raise KafkaError(
             ErrorCode.INVALID_REQUEST,

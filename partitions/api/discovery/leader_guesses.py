@@ -24,8 +24,9 @@ TURN_US = 1_000_000
 
 
 class LeaderGuesses:
-    """This guesses the leaders that this broker cannot reach. It is a snapshot of the connections
-    at one moment."""
+    """This guesses which broker leads a Kafka partition when most of its replicas are cut off from
+    this broker by a network partition. It uses a snapshot of which brokers are connected at one
+    moment."""
 
     __slots__ = ("_services", "beyond", "turn")
 

@@ -119,7 +119,10 @@ class _View:
         unfinished: frozenset[str],
         operations: bool,
     ) -> None:
-        """With `operations`, each topic's result includes the client's authorized operations."""
+        """Prepare to build one Metadata response. `guesses` supplies likely leaders for partitions
+        whose majority this broker cannot reach. The topics in `unfinished` are new and have no
+        leaders yet, so they are reported as unknown. With `operations`, each topic's result
+        includes the client's authorized operations."""
         self._unfinished = unfinished
         self._operations = operations
         self._guesses = guesses
@@ -130,8 +133,8 @@ class _View:
         self.brokers = broker_list(self._image, context.listener)
         self._controller = controller_node(services, self.brokers)
         self._empty: list[tuple[Topic, list[schema.MetadataResponsePartition]]] = []
-        """These topics are in the response, and `add_partitions` has yet to fill their lists of
-        partitions."""
+        """These topics are already in the Metadata response, each with its still empty list of
+        partitions, which is filled in later."""
 
     def allowed(self, name: str) -> bool:
         """Return whether the client may describe the topic."""
@@ -253,8 +256,9 @@ class _View:
         return ErrorCode.LEADER_NOT_AVAILABLE, NO_NODE, -1
 
     def response(self, topics: list[_Topic], operations: bool) -> schema.MetadataResponse:
-        """Build the whole response. With `operations`, it includes the client's authorized
-        operations on the cluster."""
+        """Build the Metadata response from the results in `topics`, adding the brokers, the cluster
+        id and the controller. With `operations`, it includes the client's authorized operations on
+        the cluster."""
         if topics and self._guesses.beyond:
             self._list_coordinators()
         return schema.MetadataResponse(
@@ -344,8 +348,8 @@ def _asked_topics(context: RequestContext, request: schema.MetadataRequest) -> l
 
 
 class _Question(NamedTuple):
-    """This holds the parameters of one Metadata request. Its `answer` takes the response from the
-    cache, or builds it."""
+    """This holds the parameters of one Metadata request, and gets the response for them from the
+    cache of encoded responses, or builds it."""
 
     services: DiscoveryServices
     context: RequestContext
@@ -355,8 +359,8 @@ class _Question(NamedTuple):
     """These requested topics do not exist, and the client may not create them."""
 
     def answer(self) -> _Answer:
-        """Return the response at once, unless it is large and not cached. Then it is queued and
-        built in steps."""
+        """Return the Metadata response at once, unless it is large and not cached. In that case
+        return a pending response, which is built over several iterations of the event loop."""
         services, key = self.services, self._key()
         guesses, unfinished = LeaderGuesses(services), services.unfinished_topics()
         generation = self._generation(guesses, unfinished)

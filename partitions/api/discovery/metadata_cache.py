@@ -55,7 +55,9 @@ class MetadataCache:
         self.misses = 0
 
     def find(self, generation: Hashable, question: Hashable) -> EncodedBody | None:
-        """Return the cached response for the request key `question`, or None."""
+        """Return the cached Metadata response for `question`, a key that identifies what the
+        request asks for. Return None if there is none for this `generation`, a value that changes
+        whenever the metadata or the leaders do."""
         body = self._bodies.get(question) if generation == self._generation else None
         self.hits += body is not None
         return body
@@ -67,8 +69,9 @@ class MetadataCache:
         version: int,
         make: Callable[[], wire.metadata.MetadataResponse],
     ) -> EncodedBody:
-        """Return the cached response for the request key `question`, or encode and cache `make()`.
-        The key must include `version`."""
+        """Return the cached Metadata response for `question`, a key that identifies what the
+        request asks for and must include `version`. If there is none, build it with `make`, encode
+        it and cache it."""
         if generation != self._generation:
             self._bodies.clear()
             self._bytes = 0

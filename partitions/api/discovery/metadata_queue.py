@@ -17,8 +17,8 @@ from partitions.api.framework.context import CancellablePending, EncodedBody, Fa
 from raftlog.seams import Reactor
 
 PAUSE_US = 1_000
-"""The queue pauses this long between two steps of building a response, so that other work can
-run."""
+"""A large Metadata response is built a piece at a time. The broker waits this long between two
+pieces, so that other work can run."""
 Steps: TypeAlias = Generator[None, None, EncodedBody]
 
 

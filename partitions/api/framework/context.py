@@ -43,8 +43,9 @@ class RequestContext(NamedTuple):
 
 
 def guarded(context: RequestContext, callback: Callable[P, None]) -> Callable[P, None]:
-    """Wrap a request's callback before giving it to the engine, a coordinator or a timer. An
-    exception in it then closes the request's connection, and does not reach the caller."""
+    """Wrap a callback that continues a client's request, before giving it to the Raft layer, a
+    coordinator or a timer. An exception in it then closes the request's connection, and does not
+    reach the code that invoked the callback."""
     return partial(_run_guarded, context, callback)
 
 
@@ -59,12 +60,15 @@ class EncodedBody(NamedTuple):
     """This is a response that is already encoded, except for its size and correlation id."""
 
     tail: Buffer
-    """These are all bytes after the correlation id, including the tags of the response header."""
+    """These are the bytes of the encoded response that follow the correlation id: the tagged fields
+    of the response header, and the body."""
     errors: Sequence[int] = ()
-    """These are the error codes in the body, as `wire.error_finder` has found them."""
+    """These are the error codes that occur in the encoded response. `wire.error_finder` collects
+    them from the response before it is encoded."""
     throttle_at: int | None = None
-    """This is the position of the int32 `throttle_time_ms` in `tail`, or None if the version lacks
-    the field."""
+    """This is the byte position of the int32 `throttle_time_ms` in the encoded response, counted
+    from the end of the correlation id. It is None if this version of the response lacks the
+    field."""
 
     def throttled(self, throttle_ms: int) -> EncodedBody:
         """Return a copy of the encoded response with another `throttle_time_ms`."""
@@ -103,8 +107,9 @@ class CancellablePending(Pending[R | FailedResponse]):
         self.resolve(body)
 
     def cancel(self) -> None:
-        """Give up the response, because nobody needs it any more. Overrides must not resolve it,
-        and may be called after it was resolved."""
+        """Abandon this pending response, because nobody needs it any more, for example after the
+        client has disconnected. A subclass that overrides this must not complete the response, and
+        must tolerate a call after it was completed."""
         self.done = True
 
 

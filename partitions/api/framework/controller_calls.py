@@ -35,8 +35,8 @@ class Result(Protocol):
 
 A = TypeVar("A", bound=Result)
 Show = Callable[[A, Mapping[str, Any]], None]
-"""Such a function copies the values that the controller returned for a successful item into the
-item's result."""
+"""This is the type of a function that copies what the controller has returned for one successful
+item of a request (such as a new topic's id) into that item's part of the response."""
 
 
 class RequestItems(Generic[A]):
@@ -57,15 +57,17 @@ class RequestItems(Generic[A]):
         self.subjects: list[str] = []
 
     def ask(self, answer: A, item: dict[str, Any], subject: str) -> None:
-        """Add an item to forward to the controller. `subject` describes the change for the audit
-        log, and must not contain secrets."""
+        """Queue one item of an admin request, such as a topic to create, to be forwarded to the
+        controller. `answer` is its part of the response. `subject` describes the change for the
+        audit log, and must not contain secrets."""
         self.answers.append(answer)
         self.subjects.append(subject)
         self.open.append(answer)
         self.asked.append(item)
 
     def refuse(self, answer: A, code: ErrorCode, message: str | None) -> None:
-        """Refuse the item without asking the controller."""
+        """Give one item of an admin request, such as a topic to create, this error without
+        forwarding it to the controller. `answer` is its part of the response."""
         fail(answer, code, message)
         self.answers.append(answer)
 
@@ -89,7 +91,8 @@ class Mutations(NamedTuple):
     `controller_mutation_rate`."""
 
     partitions: Callable[[Mapping[str, Any]], int]
-    """This function returns how many partitions one item creates or deletes."""
+    """This function returns how many partitions are created or deleted for one topic of the
+    request, given the arguments that are sent to the controller for that topic."""
     strict_since: int
     """From this version of the request, a client that is over its `controller_mutation_rate` gets
     THROTTLING_QUOTA_EXCEEDED. With older versions, the request is carried out, and the client is
@@ -97,8 +100,8 @@ class Mutations(NamedTuple):
 
 
 class ControllerCall(CancellablePending[R], Generic[A, R]):
-    """This is the pending response to a forwarded request. It resolves with `body` when the
-    controller has replied, or at the timeout."""
+    """This is the pending response to an admin request that was forwarded to the controller. It is
+    completed when the controller has replied, or at the timeout."""
 
     __slots__ = ("_body", "_items", "_record", "_show", "_timeout")
 
@@ -171,8 +174,8 @@ class ControllerCall(CancellablePending[R], Generic[A, R]):
 
 @dataclass(frozen=True, slots=True)
 class ControllerCalls:
-    """This forwards clients' requests to the controller, within their quotas of created and deleted
-    partitions."""
+    """This forwards clients' admin requests to the controller. It enforces each client's quota on
+    how many partitions it may create and delete (`controller_mutation_rate`)."""
 
     reactor: Reactor
     timeouts: Timeouts
@@ -192,8 +195,9 @@ class ControllerCalls:
         show: Show[A] | None = None,
         mutations: Mutations | None = None,
     ) -> Answer[R]:
-        """Send `items` to the controller, and respond with `body` once their results are filled in.
-        If no item is to be forwarded, respond at once."""
+        """Send the `items` of an admin request (such as its topics or ACLs) to the controller, and
+        respond with `body` once their results are filled in. If no item is to be forwarded, respond
+        at once."""
         if not items.asked:
             return body
         is_trial = extra.get("validate_only")

@@ -21,8 +21,8 @@ WAITING_MAX = 10_000
 
 
 class CoordinatorTopic:
-    """This creates one internal topic of coordinators on demand, only once even for concurrent
-    requests."""
+    """This creates one of the coordinators' internal topics, such as `__consumer_offsets`, when a
+    request first needs it. Concurrent requests share one creation."""
 
     def __init__(
         self,
@@ -51,8 +51,8 @@ class CoordinatorTopic:
         )
 
     def ensure(self, done: Callable[[], None]) -> None:
-        """Create the topic if necessary, and call `done`, at once or later, when it exists or could
-        not be created."""
+        """Create this internal topic (such as `__consumer_offsets`) if it is missing, and call
+        `done`, at once or later, when it exists or could not be created."""
         exists = self._image().topic(self._name) is not None
         if exists or len(self._waiting) >= WAITING_MAX:
             done()
@@ -88,7 +88,8 @@ class CoordinatorTopics(NamedTuple):
     def of(
         cls, live: LiveSettings, image: Callable[[], MetadataImage], calls: ControllerCalls
     ) -> CoordinatorTopics:
-        """Set up the creators of the three coordinator topics for one broker."""
+        """Create the three objects with which a broker creates `__consumer_offsets`,
+        `__transaction_state` and `__share_group_state` on demand."""
         topic = partial(CoordinatorTopic, live=live, image=image, calls=calls)
         return cls(
             offsets=topic(CONSUMER_OFFSETS, "consumer groups", "offsets.topic"),

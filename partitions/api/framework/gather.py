@@ -32,7 +32,8 @@ def write_due_us(context: RequestContext, timeout_ms: int) -> int:
 
 
 class Gather(CancellablePending[R]):
-    """This is a pending response that counts its unfinished parts.
+    """This is a pending response that is sent when the results for all its parts (such as the
+    partitions of a request) have arrived, or at a timeout.
 
     Call `expect` and `arrived` once for each part, and `start` once. A part may arrive before
     `start`. A Gather that is never started, because its handler failed, ignores all parts.

@@ -1,6 +1,7 @@
-"""Calls an operation on the leader of a partition, whichever broker that is.
+"""Implements RPCs between brokers that run on the leader of a given partition, whichever broker
+that is. Their arguments and replies have this form:
 
-operation  [topic id, *arguments]  ->  [error, message, *results]
+    operation  [topic id, *arguments]  ->  [error, message, *results]
 """
 
 from __future__ import annotations
@@ -23,7 +24,8 @@ APPEND: Final = tuple_of(topic_id=Id(16), partition=Int(0, 2**31 - 1), batch=Byt
 batch."""
 
 Reply = Callable[[Sequence[int] | KafkaError], None]
-"""Such a callback receives the results of an operation on a leader, or its error."""
+"""This is the type of a callback that receives the reply to an RPC sent to a partition's leader: a
+list of integers, or an error."""
 
 
 class LeaderOperation:
@@ -44,8 +46,9 @@ class LeaderOperation:
         timeout_us: int,
         serve: Callable[..., None],
     ) -> None:
-        """Register the operation. `serve(reply, topic_id, *arguments)` runs on the leader, and may
-        raise KafkaError instead of replying. `results` names the integers in its reply."""
+        """Register the RPC `name`, which brokers send to a partition's leader.
+        `serve(reply, topic_id, *arguments)` handles it on the leader, and may raise KafkaError
+        instead of replying. `results` names the integers in its reply."""
         self._name = name
         self._rpc = rpc
         self._leadership = leadership

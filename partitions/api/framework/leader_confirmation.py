@@ -35,8 +35,9 @@ def confirm(
     replicas: list[Replica],
     on_done: Callable[[set[int]], None],
 ) -> None:
-    """Confirm that the replicas still lead. `on_done` runs once, later, with the Raft groups for
-    which that failed. A leader that gets no replies gives up after an election timeout."""
+    """Check with a majority of each Raft group that the `replicas` on this broker are still its
+    leaders. `on_done` runs once, later, with the ids of the groups for which that failed. A leader
+    that gets no replies gives up after an election timeout."""
     if len(replicas) <= CONFIRMED_AT_ONCE_MAX:
         _ask_voters(replicas, set(), on_done)
     else:

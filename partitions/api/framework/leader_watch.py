@@ -9,8 +9,9 @@ from raftlog.seams import Reactor, Timer
 
 
 class LeaderWatch:
-    """This runs a callback when any partition's leader changes, or at a deadline. The callback must
-    call `stop` or `until`, to cancel whichever of the two has not happened."""
+    """This runs a callback when any partition's leader changes, or when a deadline passes. The
+    callback must then call `stop`, or `until` to wait again; otherwise the other of the two events
+    would run it a second time."""
 
     __slots__ = ("_forget", "_partitions", "_reactor", "_timer")
 
@@ -31,7 +32,8 @@ class LeaderWatch:
         self._timer = self._reactor.call_at(when_us, callback)
 
     def stop(self) -> None:
-        """Cancel the watch and its timer, if there is one."""
+        """Stop waiting for a change of leaders, and cancel the timer for the deadline. Do nothing
+        if no wait is in progress."""
         if self._forget is not None and self._timer is not None:
             self._forget()
             self._timer.cancel()

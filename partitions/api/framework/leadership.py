@@ -51,8 +51,8 @@ class PartitionState(NamedTuple):
     nodes: tuple[int, ...]
     """These are the brokers with a replica of the partition, the preferred leader first."""
     offline: frozenset[int]
-    """These brokers are down, or their replica is offline or was lost with a replaced data
-    directory."""
+    """These are the ids of the brokers whose replica of the partition is unavailable: the broker is
+    down, or the replica is offline or was lost when the broker's data directory was replaced."""
     leader: Leader | None
     """This is None if this broker knows no live leader of the partition."""
     in_sync: list[int]
@@ -139,8 +139,8 @@ class PartitionLeadership:
         return None
 
     def current_leader(self, topic: Topic | None, number: int) -> Leader | None:
-        """Return the partition's leader according to this broker's own replica, or else the leader
-        table. Return None if it is unknown."""
+        """Return the partition's leader: this broker if its own replica leads, and otherwise the
+        newest leader that it has heard of. Return None if the leader is unknown."""
         if topic is None or not 0 <= number < len(topic.partitions):
             return None
         replica = self._partitions.replica(topic.topic_id, number)
@@ -154,7 +154,8 @@ class PartitionLeadership:
         return not broker.fenced or self._partitions.is_connected(broker.replica)
 
     def live_replicas(self) -> dict[int, ReplicaId]:
-        """Return the replica id of each live broker, by broker id."""
+        """Map the id of each live broker to its `ReplicaId`, which identifies the broker together
+        with its current data directory."""
         brokers = self._image().brokers.values()
         return {broker.node: broker.replica for broker in brokers if self.is_live(broker)}
 

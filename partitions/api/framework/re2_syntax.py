@@ -45,8 +45,9 @@ class Repetition:
 
 
 Node = frozenset[str] | str | Sequence | Alternatives | Repetition
-"""In a parsed expression, a set matches one of its characters. A string is an assertion, named by
-the letter of its escape: A, z, b or B."""
+"""This is a node in the syntax tree of a regular expression. A frozenset matches any one of its
+characters. A string is an assertion such as a word boundary, named by the letter of its escape: A,
+z, b or B."""
 
 _LETTERS: Final = frozenset(string.ascii_letters)
 _NONE: Final = frozenset[str]()
@@ -68,7 +69,8 @@ _POSIX: Final = {
     "xdigit": frozenset(string.hexdigits),
 }
 _SCRIPTS: Final = {"Latin": _LETTERS, "Common": _POSIX["ascii"] - _LETTERS}
-"""This has the ASCII characters of the only two Unicode scripts that contain any."""
+"""This maps the Unicode scripts Latin and Common, which a regular expression may name as a
+character class, to their ASCII characters. No other script contains any."""
 _CATEGORY: Final = re.compile(r"C[cfos]?|L[lmotu]?|M[cen]?|N[dlo]?|P[cdefios]?|S[ckmo]?|Z[lps]?")
 _FOLDED: Final = {"\u017f": "s", "\u212a": "k"}
 """These characters outside ASCII equal an ASCII letter if case is ignored."""

@@ -137,13 +137,13 @@ class ControllerRequests(Protocol):
         on_done: Callable[[ControllerReply], None],
         due_us: int | None = None,
     ) -> None:
-        """Send an operation to the controller.
+        """Send an operation, such as the creation of topics, to the controller.
 
-        `metadata.quorum.controller_operations` lists the operations with `items`, and their
-        arguments. `on_done` runs exactly once, immediately or within a bounded time. If possible,
-        it runs only after this broker's image holds the decision, and every live broker knows the
-        leaders of new partitions. The call waits for those two things until `due_us` at most, or
-        for a default time if that is None.
+        `metadata.quorum.controller_operations` lists the operations that take a list of `items`,
+        and their arguments. `on_done` runs exactly once, immediately or within a bounded time. If
+        possible, it runs only after this broker's copy of the metadata shows the change, and every
+        live broker knows the leaders of new partitions. The call waits for those two things until
+        `due_us` at most, or for a default time if that is None.
         """
 
     def use_mutations(
@@ -181,12 +181,13 @@ class Partitions(Protocol):
 
     @property
     def leader_changes(self) -> ReplicaWatchers:
-        """These watchers are notified whenever the leader of any partition changes."""
+        """Return the set of callbacks that are notified whenever the leader of any partition
+        changes."""
 
     @property
     def leaders_version(self) -> int:
-        """This number changes whenever a result of `leader`, `out_of_sync`, `is_offline` or
-        `is_connected` does."""
+        """This number changes whenever this broker learns of a change in partitions' leaders, in
+        their out-of-sync or offline replicas, or in which brokers it is connected to."""
 
     @property
     def readers(self) -> ReadPool:
@@ -195,8 +196,8 @@ class Partitions(Protocol):
 
     @property
     def redundancy(self) -> Redundancy:
-        """Return the object that reports which replicas are behind, and which Raft groups may be
-        unable to accept writes if a given broker stops."""
+        """Return a `Redundancy`, which reports which replicas are behind, and which Raft groups may
+        be unable to accept writes if a given broker stops."""
 
     @property
     def has_space_to_follow(self) -> bool:
@@ -205,7 +206,7 @@ class Partitions(Protocol):
 
     @property
     def disk_backlog(self) -> WriteBacklog:
-        """Return the object that reports whether the broker's disk has fallen behind with
+        """Return a `WriteBacklog`, which reports whether the broker's disk has fallen behind with
         writes."""
 
     def replica(self, topic_id: bytes, partition: int) -> Replica | None:
@@ -280,11 +281,12 @@ class Configs(Protocol):
         is_trial: bool,
         is_forced: bool,
     ) -> None:
-        """Make this cluster the owner of its data in the object store of tiered storage, in place
-        of another cluster that uses the same objects, and call `done` with the result.
+        """Make this cluster the one that may write to its data in the object store of tiered
+        storage, and call `done` with the result. That is needed when another cluster, such as one
+        whose disks were copied to start this one, uses the same objects.
 
-        With `is_trial`, only check whether that is possible. With `is_forced`, take over even if
-        the present owner still seems to run.
+        With `is_trial`, only check whether taking over is possible. With `is_forced`, take over
+        even if the other cluster still seems to run.
         """
 
     def stored(self) -> ObjectStore | None:

@@ -24,7 +24,8 @@ MAKING_MAX: Final = 10_000
 """One `TopicCreation` waits for the automatic creation of at most this many topics at a time, over
 all clients."""
 REPEAT_US: Final = 60_000_000
-"""A failed creation with the same error is logged again only after this interval."""
+"""If the automatic creation of topics keeps failing with the same error, that is logged again only
+after this interval."""
 
 
 def new_topic(
@@ -55,11 +56,13 @@ class TopicCreation:
         self._details = details
         self._making: set[str] = set()
         self._logged = ("", 0)
-        """This is the last error that was logged, and the time at which it was logged."""
+        """This is the last error of an automatic topic creation that was logged, and the time at
+        which it was logged."""
 
     @property
     def making(self) -> Collection[str]:
-        """These topics are being created, or their leaders are not known to all brokers yet."""
+        """Return the names of the topics that are being created automatically, including those that
+        exist but whose leaders are not known to all brokers yet."""
         return self._making
 
     def begin(
@@ -131,8 +134,9 @@ class TopicCreation:
         self._calls.audit.changed(context, made)
 
     def _count_partitions(self, context: RequestContext, topics: Sequence[dict[str, Any]]) -> bool:
-        """Charge the new partitions to the client's quota. Return False, and charge nothing, if the
-        quota is exhausted."""
+        """Charge the partitions of the `topics` to be created to the client's
+        `controller_mutation_rate` quota. Return False, and charge nothing, if the quota is
+        exhausted."""
         quota = self._calls.mutation_quota(context)
         if quota is None:
             return True

@@ -25,7 +25,9 @@ from partitions.api.framework.re2_syntax import (
 from partitions.errors import ErrorCode, KafkaError
 
 PATTERN_CHARACTERS_MAX: Final = 8_000
-"""A pattern of this length still fits, in UTF-8, into a string of the group's stored records."""
+"""A client's regular expression may have at most this many characters. A consumer group stores its
+members' expressions in `__consumer_offsets`, and this length still fits, in UTF-8, into a string
+field there."""
 STEPS_MAX: Final = 50_000
 """Matching one regular expression against a list of names may take this many steps of work, plus
 `STEPS_PER_TOPIC` for each name, before it is rejected. A step takes a few microseconds."""
@@ -83,7 +85,8 @@ class _State(NamedTuple):
     """This represents the last character read, for assertions such as word boundaries. It only
     distinguishes a word character, any other character, and the start of the name."""
     following: dict[str, int]
-    """This caches the number of the next state for each character seen so far."""
+    """This caches the transitions of this DFA state: it maps each character that has been read in
+    this state to the number of the next state."""
 
 
 class _Automaton:
@@ -100,7 +103,8 @@ class _Automaton:
         self._moves: dict[tuple[int, str, str], list[int]] = {}
         start = frozenset([self._position(expression, 0, _MATCHED)])
         self._states = [_State(frozenset(), _EDGE, {}), _State(start, _EDGE, {})]
-        """State 0 is the dead state, from which nothing matches. State 1 is the start."""
+        """These are the states of the DFA that have been built so far, indexed by their numbers.
+        State 0 is the dead state, from which nothing matches, and state 1 is the start."""
         self._state_numbers: dict[tuple[frozenset[int], str], int] = {}
 
     def matches(self, name: str) -> bool:

@@ -44,7 +44,8 @@ class BareToken(NamedTuple):
     auth_bytes: bytes | None
     """This is the SASL mechanism's message. If it is None, no frame is sent."""
     error_code: int = 0
-    """This error code is only counted in the metrics, since a bare token cannot carry it."""
+    """This error code is only counted in the metrics. It is not sent, since a SASL message without
+    a Kafka header has no field for it."""
 
 
 _Reply = sasl_authenticate.SaslAuthenticateResponse | BareToken
@@ -81,7 +82,8 @@ class _Refusal(CancellablePending[R]):
         self._services.authentications.refuse(self._connection_id, self._reason)
 
     def cancel(self) -> None:
-        """Cancel the delayed error, because the client has disconnected."""
+        """Cancel the timer that would send the authentication error, because the client has
+        disconnected."""
         self._timeout.cancel()
         self.done = True
 
@@ -113,7 +115,9 @@ class _Check(CancellablePending[_Reply]):
             self._refusal.then(self.resolve)
 
     def cancel(self) -> None:
-        """Drop the response and any delayed error, because the client has disconnected."""
+        """Abandon the pending SASL response, because the client has disconnected. If the
+        authentication has failed and its error is being held back, that error is not sent
+        either."""
         self.done = True
         if self._refusal is not None:
             self._refusal.cancel()
@@ -206,8 +210,9 @@ def _failure(code: ErrorCode, message: str) -> sasl_authenticate.SaslAuthenticat
 def refuse_authenticate(
     context: RequestContext, request: sasl_authenticate.SaslAuthenticateRequest, error: KafkaError
 ) -> _Reply:
-    """Build a SaslAuthenticate response with this error. For a bare token, which cannot carry one,
-    close the connection."""
+    """Build a SaslAuthenticate response with this error. If the client sends SASL messages without
+    Kafka headers (after version 0 of SaslHandshake), no error can be sent, so close the connection
+    instead."""
     if context.api_version == BARE:
         raise CloseConnection(error.message)
     return _failure(error.code, error.message)

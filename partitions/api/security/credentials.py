@@ -115,8 +115,8 @@ def import_keys(
     context: RequestContext,
     request: importing.ImportScramCredentialsRequest,
 ) -> Answer[importing.ImportScramCredentialsResponse]:
-    """Handle ImportScramCredentials, which stores exported keys. Either all credentials of a user
-    are set, or none."""
+    """Handle ImportScramCredentials, quorate's own request that stores SCRAM keys which were
+    exported from another cluster. Either all credentials of a user are set, or none."""
     services.access.require(context, Operation.ALTER, CLUSTER)
     items = RequestItems[importing.ImportedUser]()
     users: dict[str, dict[int, importing.ImportedCredential]] = {}

@@ -19,7 +19,8 @@ from partitions.wire import alter_client_quotas as altering
 from partitions.wire import describe_client_quotas as describing
 
 ENTITY_TYPES: Final[Mapping[str, int]] = {"user": 0, "client-id": 1, "ip": 2}
-"""This maps Kafka's names of entity types to the positions of their fields in `QuotaEntity`."""
+"""This maps each of Kafka's types of quota entities to the index of its field in the tuple
+`QuotaEntity`."""
 EXACT, DEFAULT, ANY = 0, 1, 2
 """These are the values of a filter's `match_type`. ANY also matches the default entity."""
 
@@ -62,8 +63,9 @@ def _shown(entity: QuotaEntity) -> str:
 
 
 def _entity(components: Iterable[altering.EntityData]) -> QuotaEntity:
-    """Convert a request's entity to a `QuotaEntity`. A null name means the default, and becomes an
-    empty string."""
+    """Convert the components (user, client id, IP address) of an entity in an AlterClientQuotas
+    request to a `QuotaEntity`. A null name means Kafka's default entity, and becomes an empty
+    string."""
     names: list[str | None] = [None] * len(ENTITY_TYPES)
     for component in components:
         at = _position(component.entity_type)
@@ -110,8 +112,9 @@ def _order(quota: tuple[tuple[QuotaEntity, str], str]) -> tuple[list[tuple[bool,
 
 
 def _filter(components: Iterable[describing.ComponentData]) -> dict[int, str | None]:
-    """Map each filtered position of `QuotaEntity` to the name to match: "" for the default, or None
-    for any name."""
+    """Convert the filter of a DescribeClientQuotas request to a dict. Each key stands for an entity
+    type (0 for user, 1 for client id, 2 for IP address). Its value is the name to match: "" for the
+    default entity, or None for any name."""
     wanted: dict[int, str | None] = {}
     for component in components:
         at = _position(component.entity_type, ErrorCode.UNSUPPORTED_VERSION)

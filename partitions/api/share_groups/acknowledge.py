@@ -21,7 +21,8 @@ from partitions.wire import share_fetch
 
 MEMBER_ID_CHARACTERS_MAX = 36
 TIMEOUT_US = 10_000_000
-"""A request waits this long for the acknowledged state to become durable."""
+"""A request that acknowledges records of a share group waits at most this long for its
+acknowledgements to be stored durably."""
 _HINTED = (ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.FENCED_LEADER_EPOCH)
 
 _Request = acks.ShareAcknowledgeRequest | share_fetch.ShareFetchRequest
@@ -30,8 +31,9 @@ OnError = Callable[[KafkaError | None], None]
 
 
 class _Answers(Gather[acks.ShareAcknowledgeResponse]):
-    """This collects the partitions' results of a ShareAcknowledge, and adds the addresses of the
-    leaders that they name."""
+    """This is the pending response to a ShareAcknowledge. It waits for the result of each
+    partition. If a result redirects the client to another leader, that leader's address is
+    added."""
 
     __slots__ = ("_context", "_services")
 

@@ -18,7 +18,8 @@ class _Begun(NamedTuple):
 
 
 class BatchParts:
-    """This buffers the batches of which a broker has received only the first parts."""
+    """This reassembles record batches that another broker sends in several parts, because they are
+    too large for one RPC. It buffers the parts of each batch until the last one has arrived."""
 
     def __init__(self, reactor: Reactor, bytes_max: int, timeout_us: int) -> None:
         """Create a buffer that reassembles large batches, which other brokers send in parts.

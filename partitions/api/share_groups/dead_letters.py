@@ -91,10 +91,12 @@ class DeadLetterAccess:
         )
 
     def find(self, topic: str, source: Replica) -> DeadLetterDestination:
-        """Return the partition of `topic` that gets the dead letters of `source`, or raise
-        KafkaError if the topic cannot take them.
+        """Return the partition of the dead-letter topic `topic` that receives the records of the
+        partition `source` which a share group has failed to process. Raise KafkaError if `topic`
+        cannot take them.
 
-        As in Kafka, it is the source's partition number modulo the topic's number of partitions.
+        As in Kafka, its number is the source's partition number modulo the number of partitions of
+        `topic`.
         """
         self._check_name(topic, source)
         found = self._services.image().topic(topic)
@@ -156,8 +158,9 @@ class DeadLetterAccess:
     # --- writing
 
     def write(self, destination: DeadLetterDestination, batch: bytes, done: OnWritten) -> None:
-        """Send a batch of dead letters to the destination's leader, and call `done` with None once
-        it is committed, or with the error."""
+        """Send a batch of dead letters (records that a share group has failed to process) to the
+        leader of the partition `destination`. Call `done` with None once the batch is committed, or
+        with the error."""
 
         def answered(result: Sequence[int] | KafkaError) -> None:
             done(result if isinstance(result, KafkaError) else None)

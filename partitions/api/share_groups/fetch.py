@@ -46,7 +46,8 @@ from partitions.wire import share_fetch
 from raftlog.timeouts import Timeout, Timeouts
 
 RECORD_LIMIT = 1
-"""With this value of `share_acquire_mode`, `max_records` is a strict limit."""
+"""If a ShareFetch request has this value in `share_acquire_mode`, its `max_records` is a strict
+limit on the number of records that it acquires."""
 WAIT_MS_MAX = 300_000
 RESPONSE_BYTES_MAX = 4 * 1024 * 1024
 """This limits a ShareFetch response, because all its records are read and locked in one iteration
@@ -141,8 +142,9 @@ def _later(
 
 
 class _Acknowledging(CancellablePending[_Response]):
-    """This is a ShareFetch that waits for its acknowledgements to become durable. It fetches only
-    afterwards, so that the wait does not shorten the new records' locks."""
+    """This is the pending response to a ShareFetch that waits for its acknowledgements to become
+    durable. New records are acquired only afterwards, so that the wait does not use up the time of
+    their acquisition locks."""
 
     __slots__ = ("_fetch", "_missing", "_pending", "_results", "_timeout")
 
@@ -246,8 +248,8 @@ def _acknowledge(
 
 
 class _Target:
-    """This holds one partition of a share session, with its leader replica and the group's state,
-    or an error."""
+    """This holds one partition that a ShareFetch reads: either its leader replica and the share
+    group's delivery state for it, or an error."""
 
     __slots__ = ("error", "led", "replica", "topic_partition")
 
@@ -308,8 +310,9 @@ class SharePlan:
                 target.error = error.with_traceback(None)
 
     def watch(self, changed: Callable[[], None]) -> list[Callable[[], None]]:
-        """Call `changed` once, when new records may have arrived, or earlier ones may be available
-        again."""
+        """Call `changed` once, when a partition of the ShareFetch may have new records, or earlier
+        records may be available for delivery again. Return the functions that unregister the
+        callback."""
         found: list[Callable[[], None]] = []
         for target in self.targets:
             if target.replica is not None and target.led is not None:
@@ -330,8 +333,9 @@ class SharePlan:
         confirmed, but a ShareFetch never asks for a confirmation."""
 
     def read(self) -> tuple[_Parts, int, bool]:
-        """Acquire records. Return the partitions with records or an error, the bytes of the
-        records, and whether there is an error."""
+        """Read records from the ShareFetch's partitions, and acquire (lock) them for the member.
+        Return the results of the partitions that have records or an error, the records' total size
+        in bytes, and whether any partition has an error."""
         answers: _Parts = []
         total, left, failed = 0, self._max_records, False
         bytes_left = min(self._max_bytes, self._services.response_budget.available(self.address))
@@ -395,7 +399,8 @@ class SharePlan:
         return part
 
     def body(self, answers: _Parts) -> _Response:
-        """Build the ShareFetch response, which has only the partitions with records or an error."""
+        """Build the ShareFetch response, which lists only the partitions that have records or an
+        error."""
         nodes = dict.fromkeys([part.current_leader.leader_id for _, part in answers])
         leadership, listener = self._services.leadership, self._context.listener
         found = leadership.node_endpoints(share_fetch.NodeEndpoint, listener, nodes)

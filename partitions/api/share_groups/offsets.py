@@ -35,8 +35,8 @@ from partitions.wire import describe_share_group_offsets as describing
 TIMEOUT_US = 10_000_000
 PARTITIONS_MAX = 10_000
 ASKED_AT_ONCE_MAX = 10
-"""At most this many groups of one request are queried at a time, because every share coordinator is
-asked about each of them."""
+"""A DescribeShareGroupOffsets request queries at most this many share groups at a time, because
+every share coordinator is asked about each of them."""
 NO_TOPIC_ID = bytes(16)
 _Group = describing.DescribeShareGroupOffsetsResponseGroup
 _Topic = describing.DescribeShareGroupOffsetsResponseTopic
@@ -58,8 +58,8 @@ def describe(
     context: RequestContext,
     request: describing.DescribeShareGroupOffsetsRequest,
 ) -> Answer[describing.DescribeShareGroupOffsetsResponse]:
-    """Report each group's start offset and lag in the requested partitions, or in all that it has
-    read."""
+    """Handle DescribeShareGroupOffsets. Report each share group's start offset and lag in the
+    requested partitions or, if none are named, in all partitions that the group has read."""
     gather: Gather[describing.DescribeShareGroupOffsetsResponse] = Gather()
     groups, waiting = [], deque[Callable[[], None]]()
 
@@ -206,8 +206,8 @@ def refuse_describe(
 class _Change(Generic[R]):
     """This serves a request that alters or deletes a share group's offsets.
 
-    It starts only when `__share_group_state` exists and the metadata is up to date, because a topic
-    may have been created again under the same name, or have grown.
+    It starts only when `__share_group_state` exists and this broker's metadata is up to date,
+    because a topic may have been created again under the same name, or have gained partitions.
     """
 
     def __init__(self, services: ShareServices, context: RequestContext, group_id: str) -> None:

@@ -74,8 +74,9 @@ class ShareSessions:
         return session
 
     def of(self, name: Name, epoch: int) -> ShareSession:
-        """Return the member's session, and advance its epoch. Raise KafkaError if there is none, or
-        if `epoch` is neither the next nor the final one."""
+        """Return the share session of the member `name` (a group id and a member id), and advance
+        its session epoch. Raise KafkaError if there is no such session, or if `epoch` is neither
+        the next expected epoch nor -1, which closes a session."""
         session = self._sessions.get(name)
         if session is None:
             text = f"member {name[1]} has no share session here"
@@ -94,8 +95,9 @@ class ShareSessions:
         request: wire.share_fetch.ShareFetchRequest,
         partitions_max: int,
     ) -> None:
-        """Change the session's partitions. If that exceeds a limit, drop the session and raise
-        INVALID_REQUEST."""
+        """Add and remove a share session's partitions as the ShareFetch `request` specifies. If
+        this session, or all sessions of the broker together, then have too many partitions, drop
+        the session and raise INVALID_REQUEST."""
         before = len(session.partitions)
         session.update(request)
         self.partitions += len(session.partitions) - before

@@ -25,7 +25,8 @@ _Request = (
 
 
 def handle(services: ShareServices, context: RequestContext, request: _Request) -> NoReturn:
-    """Refuse the request, even if the client has a broker's permission (CLUSTER_ACTION)."""
+    """Refuse one of the requests with which Kafka's brokers store the state of share groups, even
+    if the client has a broker's permission (CLUSTER_ACTION)."""
     services.access.require(context, Operation.CLUSTER_ACTION, CLUSTER)
     raise KafkaError(
         ErrorCode.CLUSTER_AUTHORIZATION_FAILED,
@@ -34,8 +35,9 @@ def handle(services: ShareServices, context: RequestContext, request: _Request) 
 
 
 def refuse(context: RequestContext, request: _Request, error: KafkaError) -> wire.Response:
-    """Build a response in which every partition has this error. It serves all five APIs, whose
-    responses differ only in fields that stay empty."""
+    """Build a response in which every partition has this error. It serves all five of Kafka's
+    APIs for the state of share groups (83 to 87), whose responses differ only in fields that
+    stay empty."""
     schema = request.SCHEMA
     classes = message_classes(schema.name)
     (results,) = schema.structs[schema.response]

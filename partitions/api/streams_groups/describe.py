@@ -21,8 +21,8 @@ from partitions.wire import streams_group_topology_description_update as updates
 
 ASSIGNOR = "sticky"
 NOT_STORED = 1
-"""This status means that no description of the topology is stored. Kafka also stores them only with
-a plug-in (KIP-1331)."""
+"""In a StreamsGroupDescribe response, this status means that the broker stores no description of
+the application's topology. Kafka, too, stores such descriptions only with a plug-in (KIP-1331)."""
 
 
 def handle(
@@ -43,8 +43,9 @@ def update(
     context: RequestContext,
     request: updates.StreamsGroupTopologyDescriptionUpdateRequest,
 ) -> updates.StreamsGroupTopologyDescriptionUpdateResponse:
-    """Refuse a description of a topology. Members send one only when a heartbeat response requests
-    it, which ours never do."""
+    """Refuse StreamsGroupTopologyDescriptionUpdate, with which a member uploads a description of
+    its Kafka Streams topology. Members send it only when a heartbeat response requests it, which
+    this broker never does."""
     services.access.require(context, Operation.READ, group_resource(request.group_id))
     raise KafkaError(ErrorCode.UNSUPPORTED_VERSION, "descriptions of topologies are not stored")
 

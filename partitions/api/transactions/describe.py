@@ -14,7 +14,8 @@ from partitions.errors import ErrorCode, KafkaError
 from partitions.security import Operation, topic_resource, transaction_resource
 
 UNUSED_STATES = ("Dead", "PrepareEpochFence")
-"""These states of Kafka are valid in a filter, but no transactional id ever has them here."""
+"""These transaction states of Kafka are accepted in the state filter of ListTransactions, but no
+transactional id ever has them in quorate."""
 
 
 def describe(

@@ -1,5 +1,5 @@
-"""Translates the error codes of transactions into those that a client's version of a request
-knows."""
+"""Translates the error codes of transactional requests into older ones, for clients whose request
+version does not know the newer codes."""
 
 from __future__ import annotations
 

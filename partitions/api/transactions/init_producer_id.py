@@ -23,8 +23,9 @@ _Response = schema.InitProducerIdResponse
 
 
 class _Allocation(CancellablePending[_Response]):
-    """This is an InitProducerId response that waits for the id. If the client disconnects, one of
-    2**63 ids is wasted."""
+    """This is a pending InitProducerId response that waits for a new producer id to be allocated.
+    If the client disconnects meanwhile, the id stays unused, which is harmless since there are
+    2**63 of them."""
 
     __slots__ = ("_version",)
 

@@ -13,8 +13,8 @@ from partitions.coordinators.transactions.markers import MarkerWriter
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class TransactionServices(BaseServices):
-    """This gives transaction handlers the coordinators, and writes markers to the partitions that
-    this broker leads."""
+    """This gives the handlers of the transaction APIs access to this broker's transaction and group
+    coordinators, and lets them write commit and abort markers to the partitions that it leads."""
 
     controller: ControllerRequests
     transactions: TransactionCoordinators

@@ -1,7 +1,9 @@
-"""Handles DescribeRoomState and ImportRoomState, with which backups and mirrors copy a delay topic.
+"""Handles DescribeRoomState and ImportRoomState, with which backups and mirrors copy the delivery
+state of a delay topic (a topic that holds records until they are due, and then delivers them to
+another topic).
 
-Besides the records, a copy needs to know which of them were delivered, cancelled or refused. "Room"
-is the former word for a delay topic.
+Besides the records, a backup or mirror needs to know which of them were delivered, cancelled or
+refused. "Room" is the former word for a delay topic.
 """
 
 from __future__ import annotations

@@ -1,5 +1,6 @@
-"""Handles ListRefused, RetryRefused and DropRefused. They deal with the records that a delay topic
-keeps because its target topic has refused them."""
+"""Handles ListRefused, RetryRefused and DropRefused. A delay topic holds records until they are
+due, and then delivers them to a target topic. These requests list, resend and discard the records
+that it has kept because the target topic refused them."""
 
 from __future__ import annotations
 
@@ -20,8 +21,9 @@ from partitions.wire import retry_refused as retrying
 def list_refused(
     services: AdminServices, context: RequestContext, request: listing.ListRefusedRequest
 ) -> Answer[listing.ListRefusedResponse]:
-    """List one page of the records that the target topic has refused, with their contents if
-    requested."""
+    """Handle ListRefused, which lists the records that a delay topic could not deliver when they
+    were due, because the topic that should receive them refused them. The listing is paginated, and
+    includes the records' contents if requested."""
     operation = Operation.READ if request.with_contents else Operation.DESCRIBE
     services.access.require(context, operation, topic_resource(request.topic))
     asked = DelayRequest(services, context, request.topic, request.partition)

@@ -1,5 +1,6 @@
-"""Runs a request on the leader of a delay topic's partition, where the request may have to wait for
-the disk, a commit or a delivery."""
+"""Runs an admin request on the leader of a partition of a delay topic (a topic that holds records
+until they are due). The request may have to wait there for the disk, for a Raft commit, or for
+records that are being delivered."""
 
 from __future__ import annotations
 
@@ -18,7 +19,8 @@ from raftlog import tasks
 from raftlog.errors import CorruptLog, ReadFailed
 
 RECORDS_MAX: Final = 1000
-"""One request lists or changes at most this many records."""
+"""One admin request about a delay topic (a topic that holds records until they are due) lists or
+changes at most this many records."""
 TIMEOUT_US: Final = 20_000_000
 DELIVERY_WAIT_US: Final = 5_000_000
 """An admin request about a delay topic, such as a cancellation, waits this long to learn whether a
@@ -36,7 +38,8 @@ T = TypeVar("T")
 
 
 def check_count(field: str, items: Sized, limit: int = RECORDS_MAX) -> None:
-    """Raise INVALID_REQUEST if a field has too many items."""
+    """Raise INVALID_REQUEST if `items`, the list in the request's field named `field`, is longer
+    than `limit`."""
     if len(items) > limit:
         text = f"{field}: {len(items)} are given, at most {limit} are allowed"
         raise KafkaError(ErrorCode.INVALID_REQUEST, text)
@@ -126,7 +129,8 @@ class DelayRequest:
         self._check()
 
     async def until_settled(self, on_their_way: Callable[[], Sized]) -> None:
-        """Wait until none of the request's records is in flight to the target topic.
+        """Wait until none of the delayed records that this admin request concerns is still being
+        sent from the delay topic to the topic that receives them when they are due.
 
         `on_their_way` returns the records still in flight. REQUEST_TIMED_OUT is raised if their
         number stays the same for `DELIVERY_WAIT_US`.

@@ -1,5 +1,6 @@
-"""Handles DescribeDelays and CancelDelayed, which list and cancel the records that wait in a delay
-topic."""
+"""Handles DescribeDelays and CancelDelayed, which list and cancel the undelivered records of a
+delay topic (a topic that holds records until they are due, and then delivers them to another
+topic)."""
 
 from __future__ import annotations
 
@@ -27,8 +28,12 @@ T = TypeVar("T")
 def describe(
     services: AdminServices, context: RequestContext, request: describe_delays.DescribeDelaysRequest
 ) -> Answer[describe_delays.DescribeDelaysResponse]:
-    """Report the counts and problems of a delay topic's partition, and a page of its waiting
-    records if requested."""
+    """Handle DescribeDelays for one partition of a delay topic (a topic that holds records until
+    they are due, and then delivers them to another topic).
+
+    Report the partition's record counts, and anything that holds up its delivery. If requested,
+    also list some of the records that are still waiting.
+    """
     operation = Operation.READ if request.max_records > 0 else Operation.DESCRIBE
     services.access.require(context, operation, topic_resource(request.topic))
     asked = DelayRequest(services, context, request.topic, request.partition)
@@ -62,7 +67,8 @@ def describe(
 
 
 async def _next_page(asked: DelayRequest, after: Key | None, count: int) -> WaitingPage:
-    """Return a page of up to `count` records of a delay topic that are not delivered yet.
+    """Return up to `count` undelivered records of a delay topic (a topic that holds records until
+    they are due), as one page of a paginated listing.
 
     The page begins after the position `after` (a due time and an offset). If all records of a page
     are cancelled, the next page is read instead.
@@ -77,8 +83,9 @@ async def _next_page(asked: DelayRequest, after: Key | None, count: int) -> Wait
 
 
 def _open_transaction(delay_partition: DelayPartition) -> str | None:
-    """Describe the open transaction that holds up delivery, if there is one. That is no fault, so
-    the health check does not report it."""
+    """Return a message if an open transaction keeps a delay topic's partition from delivering its
+    newest records, and otherwise None. Such a transaction is no fault, so the health check does not
+    report it."""
     stable, end = delay_partition.replica.last_stable_offset, delay_partition.replica.high_watermark
     if stable >= end:
         return None
