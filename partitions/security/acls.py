@@ -26,8 +26,8 @@ from partitions.security.authorizer import Caller, Operation, Principal, Resourc
 
 EVERYBODY: Final = "User:*"
 DECISIONS_MAX: Final = 20_000
-"""The cache of decisions is cleared when it exceeds this size, because clients choose the resource
-names in it."""
+"""The cache of authorization results is cleared when it exceeds this many entries, because clients
+choose the resource names in it and could make it grow without bound."""
 
 ALLOWED_BY: Final[Mapping[Operation, frozenset[int]]] = {
     operation: frozenset((Operation.ALL, operation)) for operation in Operation
@@ -50,8 +50,8 @@ ALLOWED_BY: Final[Mapping[Operation, frozenset[int]]] = {
 
 
 class AclClient(NamedTuple):
-    """This is a client as far as ACLs can tell clients apart: by principal, and by the hosts that
-    match."""
+    """This has what ACLs can tell about a client: its principal, and which of the host entries in
+    ACLs (addresses, address ranges or `*`) match its IP address."""
 
     principal: str
     hosts: frozenset[str]
@@ -68,7 +68,8 @@ class _Pattern(NamedTuple):
 
 
 class _Entry(NamedTuple):
-    """This is what an ACL has besides its resource pattern and its principal."""
+    """This is the part of an ACL that remains once its resource pattern and principal are known:
+    the host, the operation, and whether it allows or denies."""
 
     host: str
     operation: int
@@ -119,8 +120,9 @@ class AclIndex:
         return decision
 
     def allows_any(self, client: AclClient, operation: Operation, kind: ResourceKind) -> bool:
-        """Return whether the client may do the operation on some resource of this kind: a pattern
-        allows it, and no denying pattern covers that one."""
+        """Return whether the client may do the operation on at least one resource of this kind.
+        That is so if an ACL allows it for some resource pattern, and no ACL denies it for all the
+        names which that pattern matches."""
         return any(
             pattern.kind == kind
             and _verdict(entries, client, operation)
@@ -182,7 +184,8 @@ class _Hosts:
 
 
 class _Connection(NamedTuple):
-    """This caches, for one connection, its principal and the decisions made about its client."""
+    """This caches, for one connection, its principal and the results of earlier authorization
+    checks for its client."""
 
     principal: Principal
     decisions: dict[Hashable, bool]
@@ -220,7 +223,8 @@ class AclAuthorizer:
         known one."""
         self._decisions: dict[AclClient, dict[Hashable, bool]] = {}
         self._remembered = 0
-        """This counts the cached connections and decisions together, for DECISIONS_MAX."""
+        """This counts the connections and authorization results in the cache. The cache is cleared
+        when the count exceeds DECISIONS_MAX."""
         self._indexed: Mapping[Acl, bool] = {}
         self._index = AclIndex()
 

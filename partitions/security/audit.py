@@ -1,12 +1,14 @@
-"""The audit log, with one line for each refusal, failed authentication and administrative request.
+"""The audit log, with one line for each unauthorized request, failed authentication and
+administrative request.
 
 The lines have the logger name `audit`, and say who did what, from where and on what. They have only
-names, and never secrets. Refusals and failed authentications are rate-limited for each principal or
-address, and in total; a line at the end of the window says how many were left out. A request that
-has changed something is always logged.
+names, and never secrets. Unauthorized requests and failed authentications are rate-limited for each
+principal or address, and in total; a line at the end of each 10 s period says how many were left
+out. A request that has changed something is always logged.
 
-Handlers refuse with `partitions.api.framework.authorization`, which writes here. Authentication
-uses `services.audit.authentication_failed(peer, listener, mechanism, user, reason)`.
+Request handlers refuse requests through `partitions.api.framework.authorization`, which writes
+here. Authentication uses `services.audit.authentication_failed(peer, listener, mechanism, user,
+reason)`.
 """
 
 from __future__ import annotations
@@ -28,8 +30,8 @@ log = structlog.get_logger()
 NAME: Final = "audit"
 
 CAUSE_LINES_MAX: Final = 50
-"""Within 10 s, at most this many refusals of one principal, or failed authentications from one
-address, are logged."""
+"""Within 10 s, the audit log gets at most this many lines about one principal's unauthorized
+requests, or about failed authentications from one address."""
 LINES_MAX: Final = 200
 SUCCESSES: Final = ("NONE", "STARTED")
 """Administrative requests with these outcomes are logged without a rate limit."""

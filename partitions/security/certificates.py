@@ -22,7 +22,8 @@ _RULE: Final = re.compile(
 
 class _Rule(NamedTuple):
     pattern: JavaPattern | None
-    """The pattern is None for the rule DEFAULT, which uses the whole subject as the name."""
+    """This regular expression must match a certificate's subject. It is None for the rule DEFAULT,
+    which uses the whole subject as the principal's name."""
     replacement: Replacement
     case: str
 
@@ -57,7 +58,8 @@ class PrincipalRules:
 
     def principal(self, certificate: bytes | None) -> Principal:
         """Return the principal of a client with this certificate, or ANONYMOUS without one. Raise
-        PeerFault if no rule matches, or a pattern takes too long."""
+        PeerFault if no rule in ssl.principal.mapping.rules matches the certificate's subject, or a
+        rule's regular expression times out."""
         if certificate is None:
             return ANONYMOUS
         subject = parse_certificate(certificate).subject

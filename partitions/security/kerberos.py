@@ -53,7 +53,8 @@ class KerberosContext:
             return answer or b""
 
     def principal(self) -> str:
-        """Return the client's Kerberos principal, once the context is complete."""
+        """Return the client's Kerberos principal. Call this only after the exchange of GSSAPI
+        tokens has completed."""
         with _failures():
             return str(self._context.initiator_name)
 

@@ -42,7 +42,8 @@ def filter_for(template: str, name: str) -> str:
 
 
 def is_spelled_so(template: str, user: str, attributes: Mapping[str, Sequence[bytes]]) -> bool:
-    """Return whether an entry that the search has found spells the name as `user` does.
+    """Return whether the LDAP entry with these `attributes`, found by the search filter `template`,
+    has the user's name in the same spelling as `user`, apart from case.
 
     LDAP servers take `josé` for `jose`, or a ligature for its letters, but ACLs do not.
     """
@@ -89,8 +90,8 @@ class LdapServer:
             return code == _ACCEPTED
 
     def search(self, search: LdapSearch, user: str) -> list[str]:
-        """Return the DNs of at most two entries that match the user. A single entry that spells the
-        name differently does not count."""
+        """Return the DNs of at most two LDAP entries that match the user. If only one matches, but
+        the name in it is spelled differently (such as `josé` for `jose`), return none."""
         wanted = filter_for(search.filter, user)
         password = None if search.password is None else search.password.encode()
         with self._connection(search.account, password) as connection:

@@ -84,7 +84,8 @@ class Allowance:
 
     @property
     def at_once(self) -> int:
-        """Return the bucket's capacity in units, at least 1."""
+        """Return the token bucket's capacity, at least 1: the largest burst (of bytes, for example)
+        that a client can use without being throttled."""
         return max(1, int(self._saved_us / self._unit_us))
 
     def is_full(self, now_us: int) -> bool:
@@ -124,8 +125,8 @@ class ClientLimits:
         self.busy = busy
         """This bucket counts the microseconds that the client's requests take on the event loop."""
         self.mutations = mutations
-        """This bucket counts created and deleted partitions. The controller counts them for the
-        whole cluster."""
+        """This token bucket counts the partitions that the client creates and deletes (KIP-599).
+        The controller counts them for the whole cluster."""
         own = [
             (_PRODUCE, produced),
             (_FETCH, consumed),
@@ -344,7 +345,9 @@ class ConnectionRates:
         self._total: Allowance | None = None
 
     def update(self, quotas: Quotas, total: int | None, saved_us: int) -> None:
-        """Apply new quotas of addresses, and `max.connection.creation.rate` (None: no limit)."""
+        """Apply new limits on the rate of new connections: those for single IP addresses in
+        `quotas`, and `total` for the whole broker (max.connection.creation.rate, or None for no
+        limit). A burst may use the allowance of `saved_us` microseconds."""
         of_addresses = {place: text for place, text in quotas.items() if place[0].ip is not None}
         if of_addresses != self._quotas or saved_us != self._saved_us:
             self._addresses.clear()

@@ -61,8 +61,8 @@ SLICE_OFFSETS = 1000
 this many offsets."""
 LARGE_BYTES = 64 * 1024
 LIVE_BYTES_MAX = 64 * 1024 * 1024
-"""Above this size of live records in one partition, commits that would add new offsets are
-refused."""
+"""When the current records (the latest value of each key) in one partition of `__consumer_offsets`
+exceed this size, commits that would add new offsets are refused."""
 HELD_BYTES_MAX = 256 * 1024 * 1024
 """The members of all groups on a broker may take this much memory. Further members get
 GROUP_MAX_SIZE_REACHED."""
@@ -80,8 +80,8 @@ class MemberMemory:
 
 class GroupCoordinator(PartitionCoordinator):
     """This is the group coordinator for one partition of `__consumer_offsets`. It manages the
-    members and committed offsets of the groups that hash to that partition, which call it through
-    the interface `kinds.Host`."""
+    members and committed offsets of the groups whose ids hash to that partition. Those groups call
+    back into it through the interface `kinds.Host`."""
 
     def __init__(
         self,
@@ -176,8 +176,8 @@ class GroupCoordinator(PartitionCoordinator):
 
     @only_reads
     def or_empty(self, group_id: str) -> CoordinatedGroup:
-        """Return the live group with this id, or else an empty classic group, to which every member
-        is unknown."""
+        """Return the in-memory group with this id. If there is none, return an empty classic group,
+        which refuses every member's request as coming from an unknown member."""
         return self.groups.get(group_id) or Classic(self, group_id)
 
     def changed(self, group: CoordinatedGroup, retry_us: int | None = None) -> None:
@@ -221,8 +221,8 @@ class GroupCoordinator(PartitionCoordinator):
         return self._memory.used + size <= self._memory.limit
 
     def _obtain(self, group_id: str) -> CoordinatedGroup | None:
-        """Return the group with this id, or a new classic group. Return None if the partition has
-        too many groups."""
+        """Return the group with this id, or else a new classic group. Return None if a new one is
+        needed, but this partition of `__consumer_offsets` has too many groups."""
         group = self.find(group_id)
         if group is None and not self._has_too_many_groups():
             return Classic(self, group_id)
@@ -250,8 +250,12 @@ class GroupCoordinator(PartitionCoordinator):
         topics: Topics,
         answered: Callable[[A | ErrorCode], None],
     ) -> A | None:
-        """Pass a heartbeat to `Assigned.group_heartbeat` of its group. The first member that joins
-        creates the group."""
+        """Pass a ConsumerGroupHeartbeat, ShareGroupHeartbeat or StreamsGroupHeartbeat request to
+        the group `group_id`. The first member that joins creates the group.
+
+        Return the response at once if the group has no uncommitted records. Otherwise return None,
+        and call `answered` when they are committed.
+        """
         if not self.may_write(request.size):
             text = "the subscription is too long, or other groups have too much metadata"
             raise KafkaError(ErrorCode.POLICY_VIOLATION, text)
@@ -289,8 +293,9 @@ class GroupCoordinator(PartitionCoordinator):
     def join(
         self, group_id: str, ticket: Requester[JoinAnswer], request: JoinRequest, topics: Topics
     ) -> ErrorCode:
-        """Pass a JoinGroup to `CoordinatedGroup.join` of its group. The first member that joins
-        creates a classic group."""
+        """Pass a JoinGroup request to the group `group_id`. The first member that joins creates a
+        classic group. Return an error to refuse the request at once; after NONE, `ticket` gets the
+        response now or later."""
         if not self.settings().groups.allows_session(request.session_timeout_ms):
             return ErrorCode.INVALID_SESSION_TIMEOUT
         group = self.find(group_id)
@@ -340,8 +345,8 @@ class GroupCoordinator(PartitionCoordinator):
         return self._replica.in_transaction(*producer)
 
     def last_batch_of(self, producer: Producer) -> int:
-        """Return the offset of the producer's last batch or transaction marker in this
-        partition."""
+        """Return the offset of the producer's last batch or transaction marker in this partition of
+        `__consumer_offsets`."""
         return self._replica.last_batch_of(producer.id)
 
     def _live_bytes(self) -> int:
@@ -355,8 +360,9 @@ class GroupCoordinator(PartitionCoordinator):
 
     @only_reads
     def offsets(self, group_id: str) -> Mapping[TopicPartition, CommittedOffset]:
-        """Return a group's committed offsets. Call `confirm` before sending them to a client,
-        because this leader may have been deposed."""
+        """Return a group's committed offsets. Before sending them to a client, call `confirm`,
+        which checks with a majority of replicas that this broker still leads the coordinator's
+        partition."""
         committed = self._committed.groups.get(group_id)
         return {} if committed is None else committed.offsets
 

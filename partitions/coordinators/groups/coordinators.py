@@ -107,7 +107,8 @@ class GroupCoordinators(Coordinators[GroupCoordinator]):
             self._catch_up(caught_up)
 
     def image_changed(self, delta: ImageDelta) -> None:
-        """Delete the offsets of deleted topics."""
+        """Delete all groups' committed offsets in the topics that the metadata change `delta` has
+        deleted."""
         if delta.topics_deleted and self._coordinators:
             gone = {topic.name: topic.topic_id for topic in delta.topics_deleted}
             for coordinator in self._coordinators.values():

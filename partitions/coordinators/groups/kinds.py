@@ -90,10 +90,13 @@ class Host(Protocol):
         """Append records to `__consumer_offsets`, and call `done` later with the outcome."""
 
     def may_write(self, size: int) -> bool:
-        """Return whether the coordinator has space for a record of `size` bytes."""
+        """Return whether a group may write a record of `size` bytes to `__consumer_offsets`: it
+        must not be too large for that topic, or for the space left in the coordinator's
+        partition."""
 
     def may_hold(self, size: int) -> bool:
-        """Return whether the members on this broker may take `size` more bytes of memory."""
+        """Return whether `size` more bytes fit under this broker's limit on the memory that the
+        members of all groups take together."""
 
 
 class Machine(Protocol):
@@ -161,13 +164,14 @@ class CoordinatedGroup(ABC):
 
     @property
     def gives_way(self) -> bool:
-        """Return whether a JoinGroup request may replace this group by a classic group."""
+        """Return whether a classic JoinGroup request may discard this group, and create a classic
+        group with the same id in its place."""
         return False
 
     def settle(self) -> None:
-        """Finish a call to the group's state machine: log any rebalance that has begun, and let the
-        coordinator update its timers and its table of groups. Subclasses also send responses and
-        write records here."""
+        """Act on the results of the latest call to the group's state machine: log any rebalance
+        that has begun, and let the coordinator update its timers and its table of groups.
+        Subclasses also send responses and write records here."""
         self._log_rebalance()
         self._host.changed(self)
 
@@ -196,8 +200,8 @@ class CoordinatedGroup(ABC):
 
     @abstractmethod
     def expire(self) -> None:
-        """Delete the group if it is unused. The coordinator calls this only for groups without
-        offsets."""
+        """Delete the group from `__consumer_offsets` if no member uses it any more. The coordinator
+        calls this periodically, and only for groups without committed offsets."""
 
     @abstractmethod
     def check_commit(
@@ -363,7 +367,8 @@ class Assigned(CoordinatedGroup, Generic[R, A]):
         self.machine = self.new_machine(group_id, host.settings())
         self.key = ConsumerKey(group_id, self.machine.layout.group)
         self._writes = 0
-        """This counts the group's writes whose outcome is not known yet."""
+        """This counts the group's appends to `__consumer_offsets` that are neither committed nor
+        refused yet."""
         self._former: Classic | None = None
         """This is the classic group with the same id that this group is replacing, or None. This
         group's first write also deletes the classic group's record."""
@@ -405,8 +410,9 @@ class Assigned(CoordinatedGroup, Generic[R, A]):
 
     @property
     def gives_way(self) -> bool:
-        """Return whether the group is empty and may be replaced or expire. Share groups never do,
-        because they have state in `__share_group_state`."""
+        """Return whether the group has no members, so that it may expire, or a group of another
+        kind may take over its id. For a share group this is always false, because it has state in
+        `__share_group_state`."""
         return self.has_offsets and not self.machine.members
 
     def group_heartbeat(
@@ -528,8 +534,9 @@ class ConsumerGroupKind(Assigned[MemberHeartbeat, HeartbeatAnswer]):
         self.machine = classic_members.upgrade(group_id, settings, generation, topics, now_us)
 
     def write(self, done: Done = lambda error: None) -> None:
-        """Write the group's changes. If only members of the classic protocol remain, convert it to
-        a classic group, provided that the migration policy allows it."""
+        """Append the group's changed records to `__consumer_offsets`. If only members of the
+        classic protocol remain, convert the group to a classic group, provided that
+        group.consumer.migration.policy allows it."""
         generation = None
         if self.machine.has_lost_members and self.machine.settings.may_downgrade:
             generation = classic_members.downgrade(self.machine, self._host.name_of)
@@ -547,8 +554,9 @@ class ConsumerGroupKind(Assigned[MemberHeartbeat, HeartbeatAnswer]):
     def join(
         self, ticket: Requester[JoinAnswer], request: JoinRequest, topics: Topics
     ) -> ErrorCode:
-        """Handle the JoinGroup of a classic member, and answer once its changes are committed. Some
-        refusals are raised as KafkaError."""
+        """Handle a JoinGroup request from a member that uses the classic protocol in this KIP-848
+        group. `ticket` gets the response once the group's changed records are committed. A refusal
+        is returned as an error code, or raised as KafkaError."""
         if not self._host.may_write(size_of(request.protocols)):
             return ErrorCode.POLICY_VIOLATION
         self._check_memory(MEMBER_BYTES + size_of(request.protocols))

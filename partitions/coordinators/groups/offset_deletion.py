@@ -44,10 +44,11 @@ class OffsetDeletion:
     def start(
         self, keys: Iterable[OffsetKey], done: Done, *, late: Iterable[OffsetKey] = ()
     ) -> None:
-        """Delete the offsets `keys`, and call `done` once, after this call has returned.
+        """Delete the committed offsets that `keys` name, and call `done` once, after this call has
+        returned. An offset that a client commits again meanwhile is kept.
 
-        `late` has keys with uncommitted writes. They are deleted whatever their new values are,
-        because their tombstones follow those writes in the log.
+        `late` names offsets whose commit is still in flight. They are deleted whatever their new
+        values are, because their tombstones follow those commits in the log.
         """
         self._done = done
         changes = [StateChange(key, None) for key in late]

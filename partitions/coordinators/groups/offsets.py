@@ -1,8 +1,9 @@
-"""The committed state of the groups of one partition: offsets, and each group's last record.
+"""Holds what one partition of `__consumer_offsets` has committed: the offsets of its groups, and
+their latest membership records.
 
 `CommittedGroups` is exactly the result of reading the log from its start: a coordinator loads it,
-then applies every further record at its commit. `live_bytes` is the size of a log with only its
-live records.
+then applies every further record when it is committed. Its `live_bytes` is the size that the log
+would have with only the latest value of each key.
 """
 
 from __future__ import annotations
@@ -67,7 +68,8 @@ class CommittedGroups:
         the topic."""
 
     def apply(self, change: StateChange) -> None:
-        """Apply a committed or loaded record."""
+        """Update the groups' offsets or membership from one record of `__consumer_offsets`, which
+        was just committed or was read while loading the log."""
         key, value = change
         committed = self.groups.get(key.group)
         if committed is None:
@@ -132,7 +134,8 @@ class CommittedGroups:
             self.live_bytes += size_of(StateChange(key, value))
 
     def keys(self) -> Iterator[Key]:
-        """Yield the key of every record that currently has a value."""
+        """Yield the key of every committed offset and group record that this partition of
+        `__consumer_offsets` has, except deleted ones."""
         for group, committed in self.groups.items():
             if committed.members is not None:
                 yield GroupKey(group)
@@ -156,7 +159,8 @@ class CommittedGroups:
         ]
 
     def value(self, key: Key) -> CommittedOffset | bytes | None:
-        """Return the committed value for a key, or None if it has none."""
+        """Return the latest committed value of the `__consumer_offsets` record with this key (an
+        offset, or a group's encoded metadata), or None if there is none."""
         committed = self.groups.get(key.group)
         if committed is None:
             return None

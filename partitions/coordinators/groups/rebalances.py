@@ -17,7 +17,8 @@ GROUP_LINES_MAX: Final = 20
 """At most this many rebalances of one group are logged within 10 s."""
 LINES_MAX: Final = 200
 CHARACTERS_MAX: Final = 255
-"""Ids and reasons are truncated to this length in the log, because clients choose them."""
+"""In the log line about a rebalance, ids (of the group, member or client) and the client's stated
+reason are truncated to this length, because clients choose them."""
 
 
 class RebalanceCause(Enum):
@@ -41,8 +42,8 @@ class RebalanceCause(Enum):
 
 
 class RebalancingClient(Protocol):
-    """This identifies the client that caused a rebalance. Members and their subscriptions both
-    implement it."""
+    """This identifies the client that caused a rebalance, for the broker's log. Both the member
+    objects of classic groups and the subscriptions of other groups implement this interface."""
 
     @property
     def client_id(self) -> str: ...

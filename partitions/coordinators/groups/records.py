@@ -22,14 +22,15 @@ from partitions.wire import encode_data, record_keys
 from partitions.wire import offset_records as schema
 
 OFFSET_KEYS, GROUP_KEY = (0, 1), 2
-"""A key begins with one of these type numbers if it is for a committed offset or for a classic
-group."""
+"""The key of a record in `__consumer_offsets` begins with a type number: 0 or 1 for a committed
+offset, and 2 for a classic group's metadata."""
 _OFFSET_KEY_WRITTEN, _OFFSET_WRITTEN, _GROUP_WRITTEN = 1, 4, 3
 _WITH_EXPIRY = 1
 """This version of Kafka's OffsetCommitValue is the only one with an expiry time. It has no field
 for the leader epoch."""
 _WITH_EXPIRY_BYTES = 28
-"""An offset's value with an expiry time has this size, not counting the client's metadata."""
+"""The value of a committed offset's record has this size if it includes an expiry time, not
+counting the client's metadata string."""
 _NO_TIME = -1
 _OFFSET_KIND, _GROUP_KIND = _OFFSET_KEY_WRITTEN.to_bytes(2), GROUP_KEY.to_bytes(2)
 _KEYS_WRITTEN = {_OFFSET_KIND: 2, _GROUP_KIND: 1} | {
@@ -38,8 +39,8 @@ _KEYS_WRITTEN = {_OFFSET_KIND: 2, _GROUP_KIND: 1} | {
 """This maps each record type that this release writes (a key's first two bytes) to the number of
 length-prefixed strings in such a key. `is_as_written` checks the form of keys with it."""
 RECORD_OVERHEAD_BYTES = 92
-"""A record takes at most this many bytes in a batch, not counting its strings and a group's
-members."""
+"""A record of `__consumer_offsets` takes at most this many bytes in a batch, not counting its
+strings (such as the group id) and the list of a group's members."""
 _NO_TOPIC_ID = bytes(16)
 """Kafka stores the all-zero UUID when the topic id is not set."""
 _INT16, _INT32 = Struct(">h"), Struct(">i")
@@ -48,7 +49,7 @@ _TOPIC_ID_HEAD = bytes([1, 0, 16])
 """These bytes precede the topic id in an offset's value: one tagged field, with tag 0 and size
 16."""
 _new = tuple.__new__
-"""Calling this directly creates a NamedTuple in half the time of its constructor."""
+"""`tuple.__new__` creates a NamedTuple in half the time that the class's own constructor takes."""
 
 
 class OffsetKey(NamedTuple):

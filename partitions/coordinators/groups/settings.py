@@ -44,7 +44,8 @@ class ConsumerGroupSettings:
     """group.consumer.max.size: a group may have this many members; further ones get
     GROUP_MAX_SIZE_REACHED."""
     assignors: tuple[str, ...] = ("uniform", "range")
-    """group.consumer.assignors: members choose one of them; the first one is the default."""
+    """group.consumer.assignors: a member may request one of these server-side assignors by name.
+    The first is the default."""
     may_upgrade: bool = True
     """group.consumer.migration.policy: a classic group with members may become a consumer group."""
     may_downgrade: bool = True
@@ -76,8 +77,8 @@ class StreamsGroupSettings(ConsumerGroupSettings):
     streams.initial.rebalance.delay.ms, or None if it overrides no setting."""
 
     def sharing(self, group_id: str) -> Sharing:
-        """Return the standby replicas and initial rebalance delay for a group: its own, or else the
-        broker's."""
+        """Return the number of standby replicas per task and the initial rebalance delay for a
+        streams group. The group's own settings override the broker's."""
         own = self.own_sharing(group_id)
         return own or Sharing(self.standby_replicas, self.initial_rebalance_delay_ms)
 

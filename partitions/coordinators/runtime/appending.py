@@ -27,7 +27,8 @@ COORDINATOR_LOAD_IN_PROGRESS, and are retried."""
 
 
 class _Submission:
-    """This tracks the changes of one request, which may be spread over several batches."""
+    """This tracks the records that one request appends to a coordinator's log, which may be spread
+    over several batches."""
 
     __slots__ = ("batches", "changes", "done", "end", "error", "producer", "size")
 
@@ -120,7 +121,9 @@ class Appender:
         self._add_submission(_Submission(changes, size, done, producer))
 
     def end_transaction(self, end: TransactionEnd, done: Done) -> None:
-        """Write a marker to the partition, and apply or drop the changes of its transaction."""
+        """Append a transaction's commit or abort marker to the coordinator's log. Then apply the
+        records that the transaction has written there to the state in memory, or discard them if it
+        aborts."""
         if self._closed:
             self._reactor.call_soon(lambda: done(ErrorCode.NOT_COORDINATOR))
         else:
@@ -132,17 +135,18 @@ class Appender:
             self._reactor.call_soon(self._flush)
 
     def keys_of(self, owner: str) -> set[Key]:
-        """Return the keys of a group or transactional id that have uncommitted changes, whether or
-        not these are appended yet."""
+        """Return the record keys of the group or transactional id `owner` for which a write is
+        queued or appended, but not committed yet."""
         return set(self._pending.get(owner, ()))
 
     def is_pending(self, key: Key) -> bool:
-        """Return whether the key has an uncommitted change, whether or not that is appended yet."""
+        """Return whether a record with this key is queued for the coordinator's log or appended to
+        it, but not committed yet."""
         return key in self._pending.get(key[0], ())
 
     def unsettled(self) -> Iterator[StateChange]:
-        """Yield the changes that were submitted but are not committed yet, only the latest one for
-        each key."""
+        """Yield the records that are queued for the coordinator's log or appended to it, but not
+        committed yet. Only the latest one for each key is included."""
         batches = [change for batch in self._open for change in batch.changes]
         waiting = [change for submission in self._waiting for change in submission.changes]
         for key, value in dict(batches + waiting).items():

@@ -35,7 +35,8 @@ class LeaderConfirmation:
     callers in one iteration of the event loop share one round trip."""
 
     def __init__(self, replica: Replica, reactor: Reactor, active: Callable[[], bool]) -> None:
-        """`active` returns whether the coordinator is still active."""
+        """`active` returns whether the coordinator that uses this object has loaded its log and is
+        not closed."""
         self._replica = replica
         self._reactor = reactor
         self._active = active
@@ -93,8 +94,9 @@ class PartitionCoordinator:
         self.confirm = LeaderConfirmation(
             replica, reactor, lambda: self.state is CoordinatorState.ACTIVE
         ).ask
-        """Call this before returning committed state to a client, so that a deposed leader serves
-        no stale data."""
+        """This function checks with a majority of replicas that the broker still leads the
+        coordinator's partition, and calls back with the result. Call it before returning committed
+        state to a client, so that a deposed leader serves no stale data."""
         self._loader = Loader(
             replica,
             later,
@@ -129,8 +131,9 @@ class PartitionCoordinator:
         coordinators."""
 
     def _in_slices(self, work: Iterator[None]) -> None:
-        """Run `work` one step at a time, between the event loop's other work, as long as the
-        coordinator is active."""
+        """Advance the generator `work` to its next `yield` again and again, letting other work run
+        on the event loop in between. Stop when it is exhausted, or the coordinator is no longer
+        active."""
         if self.state is CoordinatorState.ACTIVE and next(work, self) is None:
             self._later(lambda: self._in_slices(work))
 
@@ -161,7 +164,8 @@ class PartitionCoordinator:
     def _submit(
         self, changes: Iterable[StateChange], done: Done, producer: Producer = NO_PRODUCER
     ) -> None:
-        """Commit `changes`, then call `done`; see `Appender.submit`."""
+        """Append `changes` to the coordinator's log, as part of the transaction of `producer` if
+        one is given. Call `done` with NONE when they are committed, or with an error."""
         self._appender.submit(list(changes), done, producer)
 
     def end_transaction(self, end: TransactionEnd, done: Done) -> None:

@@ -34,7 +34,8 @@ class Leaders(Protocol):
 
     @property
     def leader_changes(self) -> ReplicaWatchers:
-        """Return the watchers that are woken whenever a partition's known leader changes."""
+        """Return the registry of callbacks that are called whenever this broker learns of a new
+        leader for any partition."""
 
 
 @only_reads
@@ -74,7 +75,8 @@ class Coordinators(Generic[C]):
         raise NotImplementedError
 
     def start(self) -> None:
-        """Start to delete expired state periodically."""
+        """Start the timer that periodically makes this broker's coordinators delete expired state,
+        such as old offsets or unused transactional ids."""
         self._reactor.call_at(self._reactor.now_us() + self._expiry_interval_us, self._expire)
 
     def _expire(self) -> None:

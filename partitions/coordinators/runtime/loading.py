@@ -109,8 +109,8 @@ class LatestValues:
         return self._values.items()
 
     def open_items(self) -> Iterator[tuple[int, StateChange]]:
-        """Return the encoded changes of transactions that are still open, each with its producer
-        id."""
+        """Return the records, still encoded, that were written by transactions without a commit or
+        abort marker so far. Each comes with its producer id."""
         return self._open.items()
 
 
@@ -152,11 +152,12 @@ class Loader:
         self._slices = self._work()
 
     def start(self) -> None:
-        """Start loading the log, by scheduling the first step on the event loop."""
+        """Start loading the coordinator's log, by scheduling the first read on the event loop."""
         self._later(self._step)
 
     def cancel(self) -> None:
-        """Stop loading. Neither `done` nor `failed` is called afterwards."""
+        """Stop loading the coordinator's log. Neither of the callbacks that were passed to the
+        constructor, `done` and `failed`, is called afterwards."""
         self._cancelled = True
         self._latest = LatestValues(self._schema)
 

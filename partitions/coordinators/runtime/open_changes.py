@@ -31,12 +31,14 @@ NO_PRODUCER = Producer(-1, -1)
 
 
 class OpenChanges:
-    """This holds the changes of all open transactions in one partition of an internal topic."""
+    """This holds the records that open transactions have written to one partition of an internal
+    topic, such as offset commits. They take effect only when their transaction commits."""
 
     def __init__(
         self, apply: Callable[[StateChange], None], size_of: Callable[[StateChange], int]
     ) -> None:
-        """`apply` is called with each change when it takes effect."""
+        """`apply` is called with each record when it takes effect: at once if it is not
+        transactional, and otherwise when its transaction commits."""
         self._apply = apply
         self._size_of = size_of
         self._changes: dict[int, dict[Key, tuple[int, Any]]] = {}
@@ -54,7 +56,7 @@ class OpenChanges:
         return len(self._writers)
 
     def __contains__(self, key: Key) -> bool:
-        """Return whether an open transaction has changed the key."""
+        """Return whether a transaction that is still open has written a record with this key."""
         return key in self._writers
 
     def add(self, producer_id: int, change: StateChange) -> None:
@@ -68,7 +70,8 @@ class OpenChanges:
         self.size_bytes += self._size_of(change)
 
     def items(self) -> Iterator[tuple[int, StateChange]]:
-        """Yield all held-back changes with their producer ids, in the order of writing."""
+        """Yield the records that open transactions have written, each with its producer id, in log
+        order."""
         found = [
             (written, producer_id, StateChange(key, value))
             for producer_id, changes in self._changes.items()
@@ -78,14 +81,14 @@ class OpenChanges:
             yield producer_id, change
 
     def apply(self, change: StateChange) -> None:
-        """Apply a non-transactional change, which supersedes the changes of its key in open
-        transactions."""
+        """Apply a record that is not part of a transaction. Earlier records with the same key from
+        open transactions are discarded, so that they do not override it when they commit."""
         self._replace(change.key, self._written + 1)
         self._apply(change)
 
     def end(self, producer_id: int, commits: bool) -> None:
-        """Apply the producer's held-back changes if its transaction commits, and discard them if it
-        aborts."""
+        """End a producer's transaction: apply the records that it has written if it commits, and
+        discard them if it aborts."""
         mine = self._changes.get(producer_id, {})
         for key, (written, value) in list(mine.items()):
             self._drop(producer_id, key)

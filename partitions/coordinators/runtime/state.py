@@ -1,5 +1,6 @@
-"""The interface between the coordinator runtime and each kind of coordinator: changes, and their
-encoding as records."""
+"""Defines the interface between the code that all coordinators share and each kind of coordinator
+(group, share or transaction): a change of state as a key and a value, and its encoding as a record
+in the log."""
 
 from __future__ import annotations
 
@@ -23,11 +24,13 @@ class StateChange(NamedTuple):
 
 
 class BadRecord(Exception):
-    """This release cannot decode a record. The message says which part of it is the problem."""
+    """This error means that a record in a coordinator's log is malformed, or in a format that this
+    release does not know. The message says which part of the record is the problem."""
 
 
 class RecordCodec(Protocol):
-    """This encodes and decodes the records of one internal topic. A module implements it."""
+    """This is the interface for encoding and decoding the records of one internal topic. It is
+    implemented by Python modules with these functions, not by classes."""
 
     def encode_key(self, key: Key, /) -> bytes:
         """Serialize a record's key in its canonical form."""

@@ -44,7 +44,8 @@ AGAIN_US = 1_000_000
 """If a write that the coordinator makes on its own, such as an abort, is refused, it is retried
 after this pause."""
 LIVE_BYTES_MAX = 64 * 1024 * 1024
-"""Above this size of live records in one partition, new transactional ids are refused."""
+"""When the current records (the latest value of each key) in one partition of `__transaction_state`
+exceed this size, new transactional ids are refused."""
 SLICE_IDS = 500
 """The coordinator processes this many transactional ids before it lets other work run on the event
 loop, when it loads them, resumes their transactions, or checks them for expiry."""
@@ -79,7 +80,8 @@ class CommittedTransactions:
         self.live_bytes = 0
 
     def apply(self, change: StateChange) -> None:
-        """Apply a committed or loaded record."""
+        """Update a transactional id's state from one record of `__transaction_state`, which was
+        just committed or was read while loading the log."""
         key, value = change
         before = self.by_id.pop(key.transactional_id, None)
         if before is not None:
@@ -187,8 +189,8 @@ class TransactionCoordinator(PartitionCoordinator):
 
     @property
     def by_status(self) -> list[int]:
-        """Return the number of transactional ids in each committed status, indexed by the status's
-        number."""
+        """Return the number of transactional ids in each status (such as Ongoing) according to
+        their committed records, indexed by the status's number."""
         return self._committed.by_status
 
     @only_reads

@@ -38,7 +38,8 @@ TIMEOUT_US = 10_000_000
 MARKERS_MAX = 10_000
 """One request to a broker carries at most this many markers."""
 AGAIN_US = 500_000
-"""A failed marker is sent again after this pause, or earlier if a partition's leader changes."""
+"""If a transaction marker could not be written, it is sent again after this delay, or earlier if a
+partition's leader changes."""
 PARTITION = tuple_of(topic=Text(249), partition=Int(0))
 _END = tuple_of(
     producer_id=Int(0),
@@ -79,7 +80,8 @@ class _Task:
         self.is_wanted = is_wanted
 
     def finish(self) -> None:
-        """Report that all markers are written, unless the coordinator has closed. Further calls do
+        """Call the transaction coordinator's callback to report that this transaction's marker
+        is written in all its partitions, unless the coordinator has closed. Further calls do
         nothing."""
         done, self._done = self._done, None
         if done is not None and self.is_wanted():

@@ -11,8 +11,8 @@ from raftlog.seams import Reactor
 from raftlog.timeouts import Timeout, Timeouts
 
 WAIT_US = 1_000_000
-"""A request waits at most this long for its transactional id. Then the client gets
-CONCURRENT_TRANSACTIONS, and retries."""
+"""A request waits at most this long for earlier requests with the same transactional id to finish.
+Then the client gets CONCURRENT_TRANSACTIONS, and retries."""
 WAITING_MAX = 20
 """At most this many requests may wait for one transactional id. Further ones get
 CONCURRENT_TRANSACTIONS."""
@@ -21,7 +21,8 @@ Refuse = Callable[[ErrorCode], None]
 
 
 class _Step:
-    """This is one request that waits until its transactional id is free."""
+    """This is one request that waits until earlier requests with the same transactional id have
+    finished."""
 
     __slots__ = ("refuse", "run", "timeout")
 
@@ -51,8 +52,9 @@ class RequestQueues:
         self._queues: dict[str, _Queue] = {}
 
     def enter(self, name: str, run: Callable[[], None], refuse: Refuse) -> None:
-        """Call `run` when the transactional id is free, or `refuse` if the wait or the queue is too
-        long. `run` may call `occupy`."""
+        """Call `run` once earlier requests for the transactional id `name` have finished, which may
+        be at once. Call `refuse` instead if too many requests wait already, or the wait times out.
+        `run` may call `occupy` to make later requests wait in turn."""
         queue = self._queues.get(name)
         if queue is None:
             run()
@@ -73,14 +75,15 @@ class RequestQueues:
         self._queues.setdefault(name, _Queue()).busy = True
 
     def is_busy(self, name: str) -> bool:
-        """Return whether the transactional id is occupied by a write, by markers, or by the
-        allocation of a producer id."""
+        """Return whether requests for the transactional id `name` must wait, because the
+        coordinator is writing its record, sending its transaction markers, or allocating a producer
+        id for it."""
         queue = self._queues.get(name)
         return queue is not None and queue.busy
 
     def release(self, name: str) -> None:
-        """Free the transactional id, and run its waiting requests until one of them occupies it
-        again."""
+        """Mark the transactional id `name` as no longer busy, and run the requests that wait for it
+        in order, until one of them makes it busy again."""
         queue = self._queues.get(name)
         if queue is None:
             return

@@ -56,10 +56,12 @@ class Transaction(NamedTuple):
     started_ms: int = NONE
     previous_producer_id: int = NONE
     next_producer_id: int = NONE
-    """If the epochs are used up, the transactional id switches to this producer id once the markers
-    are written. Otherwise this is -1."""
+    """If the producer epoch has reached its maximum, the transactional id switches to this new
+    producer id once the current transaction's markers are written. Otherwise this is -1."""
     version: int = 0
-    """The last transaction was ended with this transaction version (KIP-890)."""
+    """This is the version of the transaction protocol (Kafka's transaction.version, KIP-890) with
+    which the last transaction was ended. From version 2 on, ending a transaction raises the
+    producer epoch."""
     last_epoch: int = NONE
     """This is the producer epoch that the client sent in the InitProducerId request that led to the
     current epoch, or -1. It is stored so that a retry of that request is recognized, even by the
@@ -83,8 +85,8 @@ class Transaction(NamedTuple):
 
 
 def needs_producer_id(known: Transaction | None) -> bool:
-    """Return whether the next epoch needs a new producer id, because the transactional id is new or
-    its epochs are used up."""
+    """Return whether the transactional id needs a newly allocated producer id, because it is
+    unknown (`known` is None) or its producer epoch has reached the maximum."""
     return known is None or known.epoch >= LAST_EPOCH
 
 
@@ -295,8 +297,9 @@ def fence(known: Transaction, now_ms: int) -> Transaction:
 
 
 def finish(known: Transaction, now_ms: int) -> Transaction:
-    """Return the Complete state of a transaction whose markers are all written. If the epochs were
-    used up, switch to the next producer id."""
+    """Return the state CompleteCommit or CompleteAbort for a transaction whose markers are all
+    written. If its producer epoch had reached the maximum, also switch to the new producer id that
+    was allocated when the transaction ended."""
     status = (
         TransactionStatus.COMPLETE_COMMIT if known.commits else TransactionStatus.COMPLETE_ABORT
     )

@@ -66,8 +66,8 @@ class SaslStep(NamedTuple):
 
 
 class _Failed:
-    """This exchange refuses every message, so that a connection gets no second attempt after a
-    failure."""
+    """This stand-in for a SASL mechanism refuses every message. A connection gets it after a failed
+    authentication, so that it has no second attempt."""
 
     def respond(self, message: bytes) -> Authenticated:
         raise SaslFailed(
@@ -101,8 +101,9 @@ class Authentication:
         message too."""
 
     def choose(self, mechanism: str) -> bool:
-        """Start an authentication, or return False if the listener does not offer this mechanism.
-        Raise SaslFailed if one is in progress, or the mechanism changes."""
+        """Start an authentication with `mechanism`, or return False if the listener does not offer
+        it. Raise SaslFailed if an authentication is already in progress, or if the client
+        re-authenticates with another mechanism than before."""
         found = self.rules.mechanisms.get(mechanism)
         if found is None:
             return False
@@ -128,8 +129,9 @@ class Authentication:
         return result if isinstance(result, BlockingCheck) else self.proceed(result, wall_ms)
 
     def proceed(self, result: bytes | Authenticated, wall_ms: int) -> SaslStep:
-        """Turn the mechanism's result, a challenge or an authenticated user, into the response to
-        the client. Raise SaslFailed if the user or the credentials have changed."""
+        """Turn the SASL mechanism's result, a challenge or an authenticated user, into the response
+        to the client. Raise SaslFailed if the client re-authenticates as another user, or if the
+        user's credentials were changed during the authentication."""
         if isinstance(result, bytes):
             self._exchange = self._current
             return SaslStep(result)

@@ -68,8 +68,8 @@ class OpenAuthentication:
         self.connection = connection
         self.authentication = authentication
         self.timeout: Timeout | None = None
-        """This timeout fires when the time for the first authentication is over, or later when the
-        session expires."""
+        """This timeout fires if the client has not authenticated in time after connecting. Once it
+        has, the timeout fires when its SASL session expires (KIP-368)."""
 
 
 def _not_started(check: BlockingCheck, done: Done) -> None:
@@ -132,8 +132,9 @@ class Authentications:
         self._open[connection_id].connection.expect_bare_tokens()
 
     def respond(self, connection_id: int, message: bytes) -> SaslStep | Pending[Outcome]:
-        """Process a connection's next SASL message, and return the response, or a Pending if the
-        check blocks. Raise SaslFailed or NotReady if it fails at once."""
+        """Process a connection's next SASL message, and return the response. Return a Pending
+        result instead if the credentials must be checked in a thread, as with LDAP. Raise
+        SaslFailed or NotReady if the authentication fails at once."""
         opened = self._open[connection_id]
         step = opened.authentication.respond(message, self._reactor.wall_ms())
         if isinstance(step, SaslStep):

@@ -28,7 +28,8 @@ class GssapiContext(Protocol):
         empty."""
 
     def principal(self) -> str:
-        """Return the client's Kerberos principal, once the context is complete."""
+        """Return the client's Kerberos principal. Call this only after the exchange of GSSAPI
+        tokens has completed."""
 
     def wrap(self, message: bytes) -> bytes:
         """Sign a message for the client, without encrypting it."""
@@ -48,8 +49,8 @@ class GssapiExchange:
         self._offered = False
 
     def respond(self, message: bytes) -> BlockingCheck:
-        """Return the check that processes the client's next message in a thread, since Kerberos
-        calls may block."""
+        """Return a job that the caller must run in a thread to process the client's next message,
+        since Kerberos calls may block."""
         return BlockingCheck(lambda: self._proceed(message))
 
     def _proceed(self, message: bytes) -> bytes | Authenticated:

@@ -32,7 +32,8 @@ ALGORITHMS: Final = tuple(dict.fromkeys([name for names in _SIGNS_WITH.values() 
 TOKEN_BYTES_MAX: Final = 65_536
 KEYS_MAX: Final = 1_000
 CANDIDATES_MAX: Final = 8
-"""At most this many keys are tried for a token whose header does not identify a single one."""
+"""If a token's header does not say exactly which of the issuer's public keys has signed it, at most
+this many keys are tried."""
 _KINDS: Final[dict[str, Any]] = {"RSA": (RSAKey, "ne"), "EC": (ECKey, "xy"), "OKP": (OKPKey, "x")}
 """This maps a JSON Web Key's type (`kty`) to the class that parses such keys, and to a string in
 which each letter names one public parameter. For example, "ne" stands for RSA's `n` and `e`."""
@@ -93,10 +94,11 @@ class IssuerKeys:
         return len(keys)
 
     def find(self, header: dict[str, Any]) -> list[Any]:
-        """Return the keys that may have signed a token with this header. Keys and URLs in the
-        header itself are never used.
+        """Return the issuer's public keys that may have signed a token with this header. Keys and
+        URLs in the header itself are never used.
 
-        Raise SaslFailed if no key matches, and NotReady before the first fetch.
+        Raise SaslFailed if no key matches, and NotReady if the issuer's keys have not been
+        downloaded yet.
         """
         if not self._known:
             raise NotReady("the keys for tokens have not been fetched yet")

@@ -36,8 +36,9 @@ class LdapUsers:
         entry expires."""
 
     def check(self, name: str, password: bytes) -> Authenticated | BlockingCheck:
-        """Accept a cached password at once, or return the check that asks the LDAP server. Raise
-        SaslFailed for a name or password that can never be valid."""
+        """Accept the user at once if the LDAP server has recently accepted this password. Otherwise
+        return a job that asks the server, which the caller must run in a thread. Raise SaslFailed
+        for a name or password that can never be valid."""
         user = spelling(name)
         if not user.isprintable() or "" in user.split(" "):
             raise SaslFailed("the name has characters that are not supported with LDAP", name)

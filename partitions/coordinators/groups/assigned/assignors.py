@@ -130,9 +130,10 @@ class _Pool:
             heappush(heap, (size + 1, member_id))
 
     def balance(self) -> bool:
-        """Move partitions of these topics from the subscribers with the most partitions to those
-        with the fewest, until their counts differ by at most one or none can be moved. Return
-        whether any partition moved."""
+        """Even out the number of partitions among members that subscribe to the same set of topics.
+        Partitions of that set move from the members with the most partitions to those with the
+        fewest, until their counts differ by at most one or none can be moved. Return whether any
+        partition moved."""
         shares, moved = self._shares, False
         own = {
             member_id: sorted(

@@ -69,7 +69,8 @@ class AssignedGroup(ABC, Generic[S, R, A]):
 
     layout: RecordLayout[S]
     blank: S
-    """A new member has this subscription until its first heartbeat is applied."""
+    """This placeholder subscription, without topics, is what a new member has until its first
+    heartbeat is applied."""
     outer_records: ClassVar[tuple[KeyKind, ...]] = ()
     """These are the additional record types that a kind of group stores, such as a streams group's
     topology. They are written before the record with the group epoch and deleted after it, so that
@@ -100,8 +101,8 @@ class AssignedGroup(ABC, Generic[S, R, A]):
         """By member id and partition, this has the member epoch in which the member got the
         partition. Offset commits with that epoch or a later one are accepted."""
         self._resubscribed = False
-        """This is true if members, subscriptions or the assignor have changed since the topics were
-        last looked up."""
+        """This is true if the group's members, their subscriptions or its assignor have changed
+        since the subscribed topics were last looked up in the cluster's metadata."""
         self._unwritten: dict[ConsumerKey, None] = {}
         self._why: Rebalance | None = None
         """This says which member is causing a rebalance, and why, for the broker's log. It is
@@ -122,7 +123,8 @@ class AssignedGroup(ABC, Generic[S, R, A]):
 
     @abstractmethod
     def subscriptions(self) -> Iterable[Subscription]:
-        """Return the subscriptions that determine which topics the group has to look up."""
+        """Return the subscriptions whose topics the group must look up in the cluster's metadata,
+        to get their ids and partition counts."""
 
     @property
     @abstractmethod
@@ -143,14 +145,15 @@ class AssignedGroup(ABC, Generic[S, R, A]):
 
     @abstractmethod
     def assign(self) -> Assignments | None:
-        """Compute the target assignment of the current group epoch, or return None to postpone
-        it."""
+        """Run the assignor, and return the partitions that each member should get in the current
+        group epoch (KIP-848's target assignment). Return None to postpone the assignment."""
 
     @abstractmethod
     def claims(self, member: AssignedMember[S], partitions: Assignment) -> Set[object]:
-        """Return the resources that the member holds exclusively while it has `partitions`.
+        """Return the things that no other member may hold while `member` is assigned `partitions`.
 
-        In a consumer group these are the partitions themselves; in a share group there are none.
+        In a consumer group these are the partitions themselves. In a streams group they are active
+        tasks and state directories. In a share group there are none.
         """
 
     @abstractmethod
@@ -262,7 +265,9 @@ class AssignedGroup(ABC, Generic[S, R, A]):
         owned: Assignment | None,
         topics: Topics,
     ) -> AssignedMember[S]:
-        """Apply a validated heartbeat, and move the member one step toward its target assignment.
+        """Add or update a member from a heartbeat that has passed validation. Then reconcile it
+        (KIP-848): tell it to revoke partitions that it must give up, or give it those of its target
+        assignment that are free.
 
         `member` is None for a new member. If `member` has another id than `member_id`, it is the
         previous incarnation of a static member, and is replaced.
@@ -328,8 +333,9 @@ class AssignedGroup(ABC, Generic[S, R, A]):
         return self._static.get(instance_id or "")
 
     def _holder(self, request: MemberHeartbeat) -> AssignedMember[S] | None:
-        """Return the static member with the request's instance id, or None. Raise KafkaError if
-        that is another member, which the sender may not replace."""
+        """Return the static member that has the request's instance id, or None. Raise KafkaError if
+        the instance id belongs to a member other than the sender, and the sender may not take its
+        place."""
         holder = self.static_member(request.instance_id)
         if holder is None or holder.member_id == request.member_id:
             return holder
@@ -510,7 +516,8 @@ class AssignedGroup(ABC, Generic[S, R, A]):
 
     @property
     def is_erased(self) -> bool:
-        """Return whether the group will have no records left once its `changes` are committed."""
+        """Return whether the group is deleted or was never created, so that `__consumer_offsets`
+        has no records of it once any pending tombstones are committed."""
         return not self._epoch.epoch
 
     # --- records
@@ -558,7 +565,8 @@ class AssignedGroup(ABC, Generic[S, R, A]):
         self._unwritten[self._key(kind, name)] = None
 
     def _value(self, key: ConsumerKey) -> bytes | None:
-        """Encode the current value for this key, or return None if the record needs a tombstone."""
+        """Encode the value to write to `__consumer_offsets` under `key`, from the group's current
+        state in memory. Return None if a tombstone must be written instead."""
         layout, (_, kind, name) = self.layout, key
         if kind is layout.group or kind in self.outer_records:
             return None if self.is_erased else self.encode_record(kind)
@@ -664,9 +672,9 @@ class AssignedGroup(ABC, Generic[S, R, A]):
         self._change(self.layout.position, member.member_id)
 
     def _own(self, member: AssignedMember[S], partitions: Assignment) -> None:
-        """Record the member as the owner of the exclusive resources that come with `partitions` (in
-        a consumer group, the partitions themselves). Release those that it no longer holds, so that
-        other members can be given them."""
+        """Record that the member now holds `partitions`, so that no other member is given them
+        (unless this kind of group shares partitions). Release those that it held before and no
+        longer does, so that other members can get them."""
         before, now = self.claims(member, member.position.held), self.claims(member, partitions)
         for claim in before - now:
             del self._owners[claim]
@@ -693,7 +701,8 @@ class AssignedGroup(ABC, Generic[S, R, A]):
         self.wake(member.session_end_us)
 
     def wake(self, at_us: int) -> None:
-        """Lower `deadline` if necessary, so that `tick` is called no later than `at_us`."""
+        """Make sure that the group's timeouts are checked (by `tick`) no later than `at_us`, by
+        moving the group's `deadline` earlier if necessary."""
         if self.deadline is None or at_us < self.deadline:
             self.deadline = at_us
 

@@ -31,9 +31,11 @@ class MemberState(IntEnum):
     records."""
 
     STABLE = 0
-    """The member has the whole target assignment of its epoch."""
+    """The member owns every partition that the target assignment of its member epoch gives it, and
+    has nothing to revoke."""
     UNREVOKED_PARTITIONS = 1
-    """The member must revoke partitions before it moves to the target's epoch."""
+    """The member must first revoke some partitions. Only then does its member epoch advance to the
+    epoch of the group's target assignment."""
     UNRELEASED_PARTITIONS = 2
     """The member waits for partitions that other members have not revoked yet."""
 
@@ -94,7 +96,8 @@ S = TypeVar("S", bound=Subscription)
 
 
 class AssignmentPosition(NamedTuple):
-    """This is a member's current assignment and epoch, on its way to its target assignment."""
+    """This is what KIP-848 calls a member's current assignment: its member epoch, the partitions
+    that it owns now, and those that it must still revoke to reach its target assignment."""
 
     epoch: int = 0
     previous_epoch: int = 0
@@ -123,8 +126,8 @@ class AssignedMember(Generic[S]):
     position: AssignmentPosition = AssignmentPosition()
     session_end_us: int = 0
     revocation_end_us: int | None = None
-    """By this time the member must have revoked its partitions, or rejoined if it uses the classic
-    protocol. None means that it has nothing to do."""
+    """The member is removed unless by this time it has revoked the partitions that it must give up,
+    or has rejoined if it uses the classic protocol. None means that neither is required of it."""
 
     @property
     def deadline_us(self) -> int:

@@ -29,7 +29,9 @@ def reconcile(
     owned: Assignment | None,
     taken: Callable[[Assignment], Assignment],
 ) -> AssignmentPosition:
-    """Return the member's next position on its way to `target`, the target assignment of `epoch`.
+    """Compute a member's next state (its member epoch, the partitions that it owns, and those that
+    it must revoke) from its state `now`. The goal is `target`, its target assignment in the group
+    epoch `epoch`.
 
     `owned` has the partitions that the member reports to read, or None if its heartbeat omits them.
     `taken` returns those of the given partitions that other members still hold. If nothing changes,

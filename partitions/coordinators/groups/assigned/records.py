@@ -51,7 +51,8 @@ class ConsumerKey(NamedTuple):
     group: str
     kind: KeyKind
     name: str = ""
-    """This is a member id or a regular expression. It is empty in records about the whole group."""
+    """This is the id of the member, or the subscribed regular expression, that the record is about.
+    It is empty in records about the whole group."""
 
 
 KINDS_WITH_NAME = (
@@ -147,8 +148,9 @@ def state_of(number: int) -> MemberState:
 
 
 def topics_of(value: Assignment, since: Since | None = None) -> list[schema.TopicPartitions]:
-    """Convert an assignment to the list of topics that a record stores, with each partition's epoch
-    if `since` is given."""
+    """Convert an assignment to the list of topics and partitions that a record in
+    `__consumer_offsets` stores. If `since` is given, also store for each partition the member epoch
+    in which the member got it."""
     return [
         schema.TopicPartitions(
             topic_id=topic,
@@ -162,8 +164,9 @@ def topics_of(value: Assignment, since: Since | None = None) -> list[schema.Topi
 def assignment_of(
     topics: Sequence[schema.TopicPartitions], since: dict[tuple[Any, int], int]
 ) -> Assignment:
-    """Convert a record's list of topics to an assignment, and add the partitions' stored epochs to
-    `since`."""
+    """Convert the list of topics and partitions in a `__consumer_offsets` record to an assignment.
+    Also fill `since` with the member epoch in which the member got each partition, where the record
+    has it."""
     found = []
     for topic in topics:
         partitions = [(topic.topic_id, each) for each in topic.partitions]

@@ -40,8 +40,8 @@ class MemberHeartbeat:
     @property
     @only_reads
     def size(self) -> int:
-        """Estimate the bytes of the topics and the pattern in this heartbeat. Unchanged fields
-        count as 0."""
+        """Estimate how many bytes the subscribed topic names and the regular expression in this
+        heartbeat take. Fields that it omits as unchanged count as 0."""
         return size_of(self.topics or ()) + len(self.pattern or "")
 
     def applied_to(self, known: Subscription) -> Subscription:
@@ -86,8 +86,8 @@ class Topics(Protocol):
 
     @property
     def ids(self) -> Mapping[str, bytes]:
-        """Return the topic ids by name. The mapping stays the same object until a topic is created
-        or deleted."""
+        """Return the topic ids by name. The same Python object is returned until a topic is created
+        or deleted, so callers can detect that with `is`."""
 
     def size(self, topic_id: bytes) -> int:
         """Return the topic's number of partitions."""

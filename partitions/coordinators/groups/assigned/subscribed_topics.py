@@ -13,11 +13,12 @@ from partitions.errors import KafkaError
 from raftlog.only_reads import only_reads
 
 REFRESH_MS_MIN: Final = 10_000
-"""After topics were created or deleted, regular expressions are evaluated again at most this
-often."""
+"""When topics are created or deleted, a group's subscribed regular expressions are matched against
+the topic names again, but at most once in this interval."""
 REFRESH_MS_MAX: Final = 600_000
-"""Regular expressions are evaluated again after this time even if no topic has changed, because
-permissions may have."""
+"""A group's subscribed regular expressions are matched against the topic names again after this
+time even if no topic has changed, because ACLs may have changed which topics the members can
+see."""
 
 
 class SubscribedTopics:
@@ -54,16 +55,18 @@ class SubscribedTopics:
         return found
 
     def match(self, pattern: str, topics: Topics) -> bool:
-        """Evaluate a regular expression, and return whether its topics have changed. Raise
-        KafkaError if it cannot be evaluated."""
+        """Find and remember the topics whose names match the regular expression `pattern`, and
+        return whether they differ from the previous result. Raise KafkaError if it cannot be
+        evaluated."""
         before = self.matches.get(pattern)
         found = topics.matching(pattern)
         self.matches[pattern] = Matches(found, topics.image, topics.time_ms)
         return before is None or found != before.topics
 
     def match_again(self, topics: Topics) -> list[str]:
-        """Evaluate all regular expressions again if a refresh is due, and return the expressions
-        whose topics have changed."""
+        """Match the group's subscribed regular expressions against the cluster's topics again,
+        if the previous results are old enough. Return the expressions that now match different
+        topics."""
         if not self.matches:
             return []
         age_ms = topics.time_ms - min([each.time_ms for each in self.matches.values()])
@@ -94,8 +97,8 @@ class SubscribedTopics:
         return topics.image == self._image
 
     def subscribe(self, subscriptions: Iterable[Subscription]) -> None:
-        """Replace the subscribed topics by those of all members' `subscriptions`. Call `look_up`
-        afterwards."""
+        """Make the group track exactly the topics that its members' `subscriptions` name or match.
+        Call `look_up` afterwards, to fetch those topics' ids and partition counts."""
         by_value = {(each.topics, each.pattern): each for each in subscriptions}
         self._names = frozenset().union(*map(self.names_of, by_value.values()))
         self._image = -1

@@ -34,8 +34,9 @@ class SubscriberGroup(AssignedGroup[Subscription, MemberHeartbeat, HeartbeatAnsw
 
     @abstractmethod
     def is_full(self, request: MemberHeartbeat) -> bool:
-        """Return whether the heartbeat has every field set. The member may then have missed a
-        response, so it is sent its assignment again."""
+        """Return whether the heartbeat sets every field, instead of omitting unchanged ones.
+        Clients do that when they join or after an error, when they may have missed a response, so
+        the member is then sent its assignment again."""
 
     def heartbeat(self, now_us: int, request: MemberHeartbeat, topics: Topics) -> HeartbeatAnswer:
         member = self._sender(request)

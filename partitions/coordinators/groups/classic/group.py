@@ -92,11 +92,11 @@ class ClassicGroup:
 
     @property
     def idle(self) -> bool:
-        """Return whether the group is Empty, and has neither reserved member ids nor uncommitted
-        records.
+        """Return whether the group is Empty, has no uncommitted records, and awaits no client to
+        which it has sent a member id with MEMBER_ID_REQUIRED.
 
-        An idle group without committed offsets may be dropped; call `delete` first if `snapshot` is
-        not None.
+        The coordinator may drop such a group if it has no committed offsets. If the group has a
+        record in the log (`snapshot` is not None), call `delete` first.
         """
         phases = self._phases
         return phases.state is ClassicGroupState.EMPTY and not (
@@ -105,7 +105,8 @@ class ClassicGroup:
 
     @property
     def gone(self) -> bool:
-        """Return whether the group was dropped, or is deleted and its tombstone committed.
+        """Return whether the group no longer exists: the coordinator has discarded it (as when it
+        loses its leadership), or the group was deleted and its tombstone is committed.
 
         Until then a group that is being deleted answers COORDINATOR_NOT_AVAILABLE, so that clients
         retry.
@@ -114,7 +115,8 @@ class ClassicGroup:
 
     @property
     def held_bytes(self) -> int:
-        """Estimate the memory that the members and the reserved member ids take."""
+        """Estimate how many bytes of memory the group's members take, including ids that were sent
+        with MEMBER_ID_REQUIRED and are not used yet."""
         members, pending = self._phases.members, self._phases.pending
         held = members.held_bytes + members.assigned_bytes
         return held + MEMBER_BYTES * (len(members) + len(pending))
@@ -128,8 +130,8 @@ class ClassicGroup:
     # Joining
 
     def join(self, now_us: int, ticket: Ticket, request: JoinRequest) -> None:
-        """Handle a JoinGroup request. `effects` will have one JoinAnswer for `ticket`, now or
-        later."""
+        """Handle a JoinGroup request, for which `ticket` is the handle. Exactly one response is
+        queued for it, now or later; the caller collects queued responses from `effects`."""
         refusal = self._join_refusal(request)
         if refusal is not ErrorCode.NONE:
             self._answer_join(ticket, refusal, request.member_id)
@@ -256,8 +258,8 @@ class ClassicGroup:
     # Syncing
 
     def sync(self, now_us: int, ticket: Ticket, request: SyncRequest) -> None:
-        """Handle a SyncGroup request. `effects` will have one SyncAnswer for `ticket`, now or
-        later."""
+        """Handle a SyncGroup request, for which `ticket` is the handle. Exactly one response is
+        queued for it, now or later; the caller collects queued responses from `effects`."""
         phases = self._phases
         member = self._sync_member(request)
         if isinstance(member, ErrorCode):
@@ -372,7 +374,8 @@ class ClassicGroup:
     # Calls of the coordinator
 
     def tick(self, now_us: int) -> None:
-        """Act on the session, join and sync timeouts that have expired."""
+        """Act on the timeouts that have expired: remove members whose session is over, and stop
+        waiting for members that are too late with their JoinGroup or SyncGroup request."""
         self._phases.tick(now_us)
 
     def forget(self, now_us: int, ticket: Ticket) -> None:

@@ -34,15 +34,17 @@ class ClassicMember:
     protocols: Protocols
     assignment: bytes = b""
     is_new: bool = False
-    """The member was never part of a generation."""
+    """This is true while the member waits for its first rebalance to complete, and so has never
+    been part of a generation."""
     join_ticket: Ticket | None = None
     sync_ticket: Ticket | None = None
     lost: bool = False
-    """The member's connection broke while it waited for a response, and it has sent no request
-    since."""
+    """This is true if the member's connection broke while it waited for a JoinGroup or SyncGroup
+    response, and it has sent no request since."""
     deadline_us: int | None = None
-    """The member is removed at this time. This is None while it waits for a response, unless it is
-    new."""
+    """The member's session expires at this time, and it is then removed. This is None while the
+    member waits for a JoinGroup or SyncGroup response, except during its first join, which has its
+    own timeout."""
 
     @classmethod
     def asking(cls, member_id: str, request: JoinRequest) -> ClassicMember:
@@ -135,7 +137,8 @@ class ClassicMembers:
         self.assigned_bytes = 0
         """This is the total size of the current generation's assignments."""
         self.joined = 0
-        """This counts the members that have joined the next generation or lost their connection."""
+        """This counts the members that the current rebalance need not wait for, because they have
+        sent their JoinGroup request or lost their connection."""
         self.leader: str | None = None
         """This is the member id of the group's leader, or None if the group has no members."""
 
@@ -218,7 +221,8 @@ class ClassicMembers:
         self.joined += member.has_joined
 
     def set_lost(self, member: ClassicMember, lost: bool) -> None:
-        """Record that the member's connection broke while it waited, or with False that it has sent
+        """Record that the member's connection broke while it waited for a JoinGroup or SyncGroup
+        response, so that rebalances do not wait for it. With `lost` false, record that it has sent
         a request again."""
         self.joined -= member.has_joined
         member.lost = lost
@@ -241,8 +245,9 @@ class ClassicMembers:
         return any(self._supporters.get(name, 0) == len(self._by_id) for name, _ in protocols)
 
     def choose_protocol(self) -> str:
-        """Every member votes for the first of its protocols that all support; the most votes
-        win, and among equals the one voted for first. At least one member is needed."""
+        """Choose the protocol (for consumers, the assignor) of the next generation. Every member
+        votes for the first of its protocols that all members support. The most votes win, and in a
+        tie the protocol that was voted for first. The group must have at least one member."""
         votes: dict[str, int] = {}
         for member in self:
             for name, _ in member.protocols:

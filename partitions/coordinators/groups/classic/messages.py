@@ -165,7 +165,8 @@ class SyncRequest:
     member_id: str
     group_instance_id: str | None = None
     protocol_type: str | None = None
-    """This is None in request versions without the field, and is not validated then."""
+    """This is the kind of group that the member believes it is in, such as 'consumer'. It is None
+    in SyncGroup versions without the field, and is then not compared with the group's."""
     protocol_name: str | None = None
     assignments: Mapping[str, bytes] | None = None
     """The generation's leader sends each member's assignment, by member id. From other members the

@@ -105,7 +105,8 @@ class Phases:
         self.wake(member.deadline_us)
 
     def wake(self, at_us: int) -> None:
-        """Lower `due_us` if necessary, so that `tick` is called no later than `at_us`."""
+        """Make sure that the group's timeouts are checked (by `tick`) no later than `at_us`, by
+        moving `due_us`, the time of the next check, earlier if necessary."""
         if self.due_us is None or at_us < self.due_us:
             self.due_us = at_us
 
@@ -130,9 +131,10 @@ class Phases:
     # Pending answers
 
     def wait_join(self, now_us: int, member: ClassicMember, ticket: Ticket) -> None:
-        """Hold the member's JoinGroup until the next generation begins, and suspend its session.
+        """Hold back the response to the member's JoinGroup request until the next generation
+        begins. The member's session does not time out meanwhile.
 
-        A new member's wait has a timeout, because it may not know its id yet and cannot send
+        Only a new member's wait has a timeout, because it may not know its id yet and cannot send
         heartbeats.
         """
         self.waiting.join(self.members, member, ticket)
@@ -142,8 +144,8 @@ class Phases:
             self.wake(member.deadline_us)
 
     def wait_sync(self, member: ClassicMember, ticket: Ticket) -> None:
-        """Hold the member's SyncGroup until the assignments are committed, and suspend its
-        session."""
+        """Hold back the response to the member's SyncGroup request until the group leader's
+        assignments are committed to the log. The member's session does not time out meanwhile."""
         self.members.set_lost(member, False)
         self.waiting.sync(member, ticket)
         member.deadline_us = None
@@ -220,8 +222,8 @@ class Phases:
         self._member_came = True
 
     def complete_if_joined(self, now_us: int) -> None:
-        """Begin the next generation if all members have joined; an initial rebalance waits for its
-        delay."""
+        """Begin the next generation if all members have sent their JoinGroup request. The first
+        rebalance of a previously empty group also waits for group.initial.rebalance.delay.ms."""
         if (
             self.state is ClassicGroupState.PREPARING_REBALANCE
             and self._initial_end_us is None
@@ -325,7 +327,8 @@ class Phases:
                 self.alive(now_us, member)
 
     def _sync_time_over(self, now_us: int) -> None:
-        """Remove members that did not send a SyncGroup, static or not."""
+        """Handle the timeout for SyncGroup requests: remove every member, even a static one, that
+        has not sent one in this generation, and start a new rebalance."""
         self._sync_deadline_us = None
         late = [m for m in self.members if m.member_id in self._unsynced]
         for member in late:
@@ -358,7 +361,8 @@ class Phases:
         )
 
     def tick(self, now_us: int) -> None:
-        """Act on the session, join and sync timeouts that have expired, and recompute `due_us`."""
+        """Act on the timeouts that have expired: members' sessions, and the waits for JoinGroup and
+        SyncGroup requests. Then recompute `due_us`, the time at which this must be called next."""
         if self.due_us is None or now_us < self.due_us:
             return
         self._expire_members(now_us)
@@ -526,8 +530,9 @@ class PendingRecords:
         return Persist(self._written, snapshot)
 
     def done(self, now_us: int, token: int, error: ErrorCode) -> None:
-        """Handle the outcome of the pending write with the number `token`: remember its record if
-        it is committed, and call its callback. A write that `give_up` has abandoned is ignored."""
+        """Handle the outcome of an append of the group's record to `__consumer_offsets`, which
+        `token` identifies. Remember the record if it is committed, and call the callback that was
+        registered with it. An append that the group has stopped waiting for is ignored."""
         write = self._under_way.pop(token, None)
         if write is None:
             return

@@ -21,16 +21,18 @@ _MEMORY: Final = (
 
 
 def reached(leader: ShareLeader) -> Iterator[tuple[ShareKey, str]]:
-    """Yield each share group and partition on this broker that is blocked by a limit, with the
-    reason."""
+    """Yield each share partition on this broker whose members can acquire no new records, because
+    share.partition.max.record.locks or the broker's memory limit is reached. Each comes with a
+    message for the operator."""
     for key in [*[led.key for led in leader], *[key for key, _ in leader.resting]]:
         if reason := reached_by(leader, key):
             yield key, reason
 
 
 def reached_by(leader: ShareLeader, key: ShareKey) -> str | None:
-    """Return a message that names the limit that blocks this group in this partition, and the
-    remedy. Return None if no limit does."""
+    """Return a message for the operator if the share partition `key` can deliver no new records,
+    because share.partition.max.record.locks or the broker's memory limit is reached. The message
+    names the limit and the remedy. Return None if neither is reached."""
     led = leader.find(key)
     window = leader.resting.find(key) if led is None else led.partition
     if window is None:

@@ -1,11 +1,13 @@
 """Encodes a share group's failed records as a batch of dead letters, in Kafka's format (KIP-1191).
 
-A dead letter has headers that say which record failed, where and why. With `copies` it also has the
-record's key, value and headers. The dead-letter topic's `max.message.bytes` only limits how many
-dead letters share a batch: the record was accepted, and its dead letter may soon be the only copy.
+A dead letter has headers that say which record failed, where and why. If the group enables
+errors.deadletterqueue.copy.record.enable, it also has the record's key, value and headers. The
+dead-letter topic's `max.message.bytes` only limits how many dead letters share a batch: the source
+topic has accepted the record, and its dead letter may soon be the only copy.
 
 A dead letter that its topic refuses would block the group. So a dead letter gets a key if the topic
-requires one, and a header that the topic refuses is renamed. A replay undoes both.
+requires one, and a header that the topic refuses is renamed. Both changes are undone when an
+operator replays the dead letter, that is, sends its record to be processed again.
 """
 
 from __future__ import annotations
@@ -40,8 +42,8 @@ DEAD_LETTER_BYTES_MAX = BATCH_BYTES_MAX + 128 * 1024
 """One dead letter may have this many bytes: enough for the largest possible record plus the headers
 that describe its failure, and still small enough for brokers to replicate."""
 RECORDS_MAX = 100_000
-"""If the source batch has more records than this, it is not decoded, and its dead letters have no
-copy of their records."""
+"""If the batch that contains a failed record has more records than this, it is not decoded. The
+dead letters for its failed records then have no copy of the original key, value and headers."""
 HEADERS_MAX = 5_000
 """At most this many record headers are copied into one batch of dead letters. If a single failed
 record has more, its dead letter has no copy of its key, value or headers."""
@@ -68,7 +70,8 @@ class DeadLetters(NamedTuple):
     """This is one encoded batch of dead letters, ready to be appended to the dead-letter topic."""
 
     batch: Buffer
-    """The batch is empty if none of the failed records is in the log any more."""
+    """This is the encoded record batch for the dead-letter topic. It is empty if the source
+    partition's log no longer has any of the failed records."""
     records: int
     end: int
     """The batch covers the failed records before this offset of the source partition, except those
@@ -79,7 +82,8 @@ class _Source(NamedTuple):
     failed: FailedRecords
     record: Record
     fault: str = ""
-    """This explains why the record's content could not be copied. It is empty if it could."""
+    """This explains why the failed record's key, value and headers could not be copied into its
+    dead letter. It is empty if they could."""
 
 
 class _NotInMemory(NamedTuple):
@@ -96,10 +100,11 @@ def build_dead_letters(
     demands: Demands,
     now_ms: int,
 ) -> DeadLetters:
-    """Build one batch with the dead letters of as many `failed` records as fit, beginning with the
-    first.
+    """Build one batch for the dead-letter topic, with a dead letter for as many of the `failed`
+    records as fit, beginning with the first.
 
-    Raise KafkaError if the log cannot be read, and WouldBlock if the first record is not in memory.
+    The records are read from `replica`. Raise KafkaError if its log cannot be read, and WouldBlock
+    if the first record must be read from the disk first.
     """
     encoder, bytes_max = _Encoder(group_id, replica, demands, copies=copies), demands.bytes_max
     data, count, end, headers = bytearray(), 0, failed[-1].last + 1, 0

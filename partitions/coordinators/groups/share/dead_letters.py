@@ -42,8 +42,8 @@ AGAIN_US = 250_000
 failure."""
 AGAIN_MAX_US = 8_000_000
 PATIENCE_US = 5_000_000
-"""Failures are logged only when they last longer than this, so that an ordinary leader election is
-not reported."""
+"""Failures to write to a dead-letter topic are logged only when they last longer than this, so that
+an ordinary leader election is not reported."""
 REPEAT_US = 60_000_000
 """Two log lines about a group whose dead letters cannot be written are at least this far apart."""
 
@@ -83,8 +83,9 @@ class _Trouble:
         self.partitions: set[LedSharePartition] = set()
 
     def is_news(self, reason: str | None, now_us: int) -> bool:
-        """Return whether to log this failure now, and remember it if so. A reason is not logged
-        twice in a row."""
+        """Return whether to log now that a group's dead letters cannot be written because of
+        `reason`, and if so remember that it was logged. Brief failures are not logged, log lines
+        are rate-limited, and a reason is not logged twice in a row."""
         if now_us < self.since_us + PATIENCE_US:
             return False
         if self.logged_us is not None and (
@@ -121,8 +122,8 @@ class DeadLetterWriter:
 
     @property
     def stuck_s(self) -> float:
-        """Return the longest time for which any group's dead letters have been failing, or 0 if
-        none are."""
+        """Return how many seconds ago writes to a dead-letter topic began to fail, for the share
+        group that has had this problem the longest. Return 0 if no group has it."""
         now_us = self._reactor.now_us()
         return max([now_us - each.since_us for each in self._troubles.values()], default=0) / 1e6
 

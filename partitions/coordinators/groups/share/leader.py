@@ -253,8 +253,8 @@ class LedSharePartition:
         return SharePartition(state, limits, traffic, now_us=now_us, chance=chance)
 
     def _follow_rules(self, partition: SharePartition) -> GroupRules:
-        """Look up the share group's current settings, apply their limits to `partition`, and return
-        the settings."""
+        """Look up the share group's current settings, apply those for deliveries (such as the lock
+        duration and the delivery count limit) to `partition`, and return the settings."""
         rules = self._leader.rules(self.key.group_id)
         if partition.adopt(rules.limits, self._reactor.now_us()):
             self._leader.touched(self)
@@ -503,7 +503,7 @@ class LedSharePartition:
                 self._after()
 
     def expire(self, now_us: int) -> None:
-        """End the acquisition locks and backoff pauses that have expired by `now_us`."""
+        """End the acquisition locks and redelivery backoffs that have expired by `now_us`."""
         if self.partition is not None:
             self._follow_rules(self.partition)
             has_due = self.partition.end_pauses(now_us)
@@ -591,12 +591,14 @@ class ShareLeader:
 
     @property
     def failed(self) -> int:
-        """Return the number of failed records on this broker that still need their dead letters."""
+        """Return the number of records on this broker that were rejected or have used up their
+        deliveries, and are not yet written to their share group's dead-letter topic."""
         return sum([each.last + 1 - each.first for led in self for each in led.failed])
 
     @only_reads
     def find(self, key: ShareKey) -> LedSharePartition | None:
-        """Return the open share partition for this group and partition, or None."""
+        """Return the share partition `key` (one share group in one topic partition) if this broker
+        is currently serving it, or else None."""
         return self._led.get((key.topic_id, key.partition), {}).get(key.group_id)
 
     def obtain(self, group_id: str, replica: Replica) -> LedSharePartition:
@@ -615,8 +617,9 @@ class ShareLeader:
         return led
 
     def resume(self, group_id: str, replica: Replica) -> None:
-        """Open the share partition even without members, to write the dead letters that a previous
-        leader has left unwritten."""
+        """Start serving a share group in the partition of `replica` although no member fetches from
+        it, in order to write the failed records that a previous leader has not yet written to the
+        dead-letter topic."""
         if self.find(ShareKey(group_id, replica.topic_id, replica.partition)) is None:
             self.obtain(group_id, replica).rests = True
 

@@ -27,7 +27,8 @@ DECODED_BYTES = 1024 * 1024
 emptied, because that work blocks the event loop."""
 
 Batch = tuple[BatchHeader, memoryview, bool]
-"""This is a batch's header, its bytes, and whether consumers may see it (see `with_visibility`)."""
+"""This is a record batch's header, its bytes, and whether share consumers may get its records
+(false for transaction markers, for example)."""
 
 
 class ShareDemand(NamedTuple):
@@ -142,8 +143,8 @@ def _gaps(first: int, last: int, offsets: Sequence[int]) -> Iterator[tuple[int, 
 
 
 def with_records(batches: Sequence[Batch], acquired: Sequence[Acquired]) -> bytes:
-    """Return the bytes of the batches from the one with the first acquired record to the one with
-    the last."""
+    """Return the concatenated bytes of those `batches` that go into a ShareFetch response: from the
+    batch with the member's first acquired record to the batch with its last."""
     first, last = acquired[0].first, acquired[-1].last
     return b"".join(
         [

@@ -46,7 +46,8 @@ class RestingWindows:
 
     @only_reads
     def find(self, key: ShareKey) -> SharePartition | None:
-        """Return the cached share partition without removing it, or None."""
+        """Return the in-memory delivery state that was kept for the share partition `key` when its
+        group's last member left, or None. The state stays in the cache."""
         return self._kept[key].window if key in self._kept else None
 
     def keep(self, key: ShareKey, epoch: int, window: SharePartition) -> None:
@@ -64,8 +65,13 @@ class RestingWindows:
             ranges -= len(self._kept.pop(next(iter(self._kept))).window)
 
     def take(self, key: ShareKey, epoch: int, state: DurableState) -> SharePartition | None:
-        """Remove and return the cached share partition. Return None if there is none, or if another
-        leader or an administrator may have changed its durable state."""
+        """Remove and return the in-memory delivery state that was kept for the share partition
+        `key` when its group's last member left.
+
+        Return None if there is none, or if it is stale: the leader epoch is no longer `epoch`, or
+        it does not match `state`, which the share coordinator has stored (an administrator may have
+        reset that).
+        """
         kept = self._kept.pop(key, None)
         if kept is None or kept.epoch != epoch or kept.window.durable() != state:
             return None

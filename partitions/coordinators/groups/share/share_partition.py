@@ -173,8 +173,9 @@ class ShareRead(NamedTuple):
 
     @only_reads
     def missing(self) -> list[tuple[int, int]]:
-        """Return the (first, last) ranges of all offsets in this read that have no record for
-        members, in order."""
+        """Return the sorted (first, last) ranges of offsets, in the part of the log that one fetch
+        has read, that have no deliverable record: transaction markers, aborted records, and records
+        removed by compaction."""
         starts = [self.offset, *[last + 1 for _, last in self.batches]]
         ends = [*[first for first, _ in self.batches], self.end]
         between = zip(starts, ends, strict=True)
@@ -182,7 +183,8 @@ class ShareRead(NamedTuple):
 
 
 class Acquired(NamedTuple):
-    """This is a range of offsets, `last` included, that a member has acquired in a fetch."""
+    """This is a range of offsets, `last` included, on which a member has got acquisition locks in
+    one ShareFetch."""
 
     first: int
     last: int
@@ -212,8 +214,8 @@ class _Range(NamedTuple):
     are ACQUIRED without a member were rejected or have used up their deliveries, and wait for
     `SharePartition.decide` to say what happens to them."""
     until_us: int = 0
-    """For acquired records, the lock expires at this time. For available records, the backoff pause
-    ends then; 0 means no pause."""
+    """For acquired records, the acquisition lock expires at this time. For available records, the
+    delay before their redelivery ends then; 0 means that there is no delay."""
     rejected: bool = False
     isolated: bool = False
     """This is true if the records are suspected of crashing consumers. Each is then delivered
@@ -291,7 +293,9 @@ class SharePartition:
         now_us: int = 0,
         chance: Callable[[], float] = lambda: 0.0,
     ) -> None:
-        """`chance` returns a random number from 0 to 1 for the jitter of each backoff pause."""
+        """Build the in-memory delivery state from `durable`, which the share coordinator has
+        stored. `chance` returns a random number from 0 to 1, for the jitter of the delay before a
+        failed record is redelivered."""
         self.limits = limits
         self._chance = chance
         self._traffic = traffic or ShareTraffic()
@@ -332,7 +336,8 @@ class SharePartition:
         return DurableState(self.start, tuple(_merged(batches)))
 
     def take_changes(self) -> DurableState:
-        """Return the durable state of the records that have changed since the last call."""
+        """Return an incremental update for the share coordinator: the start offset, and the
+        delivery state of the records for which it has changed since the last call."""
         changed: list[_Range] = []
         at = self.start
         for first, last in sorted(self._unwritten):
@@ -344,8 +349,9 @@ class SharePartition:
 
     @property
     def done(self) -> int:
-        """Return the number of offsets after the group's start offset that are already finished.
-        The start offset cannot pass them yet, because an earlier record is unfinished."""
+        """Return the number of offsets after the share group's start offset that need no further
+        delivery, for example because they were accepted. The start offset cannot pass them yet,
+        because an earlier record is unfinished."""
         return self._index.records[RecordState.ARCHIVED]
 
     @property
@@ -383,8 +389,9 @@ class SharePartition:
         return sum(each.last + 1 - each.first for each in self._ranges if chosen(each))
 
     def next_offset(self, if_isolated: IfIsolated = IfIsolated.TAKE) -> int | None:
-        """Return the offset from which to read the log for the next fetch, or None if no record
-        could be acquired, however long the log is."""
+        """Return the offset from which to read the log for the next ShareFetch. Return None if the
+        fetch could acquire no record, whatever the log has: too many records are in flight, or the
+        next one must be delivered alone and `if_isolated` says to stop before it."""
         for each in self._index.ready:
             if not each.isolated or if_isolated is IfIsolated.TAKE:
                 return each.first
@@ -394,8 +401,9 @@ class SharePartition:
 
     @only_reads
     def is_full(self, now_us: int, record_locks: int) -> bool:
-        """Return whether a fetch would get no record because `record_locks` records are in flight,
-        and none is available or about to be."""
+        """Return whether a fetch would get no record because the limit `record_locks` on records in
+        flight is reached, none of those is available for redelivery, and no lock or backoff has
+        just expired."""
         is_due = self.deadline is not None and self.deadline <= now_us
         return self.size >= record_locks and not self._index.ready and not is_due
 
@@ -435,7 +443,8 @@ class SharePartition:
         exactly: bool = False,
         if_isolated: IfIsolated = IfIsolated.TAKE,
     ) -> list[Acquired]:
-        """Lock available records of `read` for the member, and return their ranges.
+        """Give the member acquisition locks on available records, and return the locked ranges of
+        offsets. `read` describes the part of the log that the member's fetch has read.
 
         The member gets up to `records_max` records, and also the rest of the last batch unless
         `exactly` is set.
@@ -588,7 +597,8 @@ class SharePartition:
         return self._pausing(now_us, records._replace(deliveries=counted, isolated=True))
 
     def _pausing(self, now_us: int, records: _Range) -> _Range:
-        """Make the records available again, after the group's backoff pause if it has one."""
+        """Return the new state of records whose delivery has failed: they are available again, but
+        only after the redelivery backoff if the group has one."""
         backoff = self.limits.backoff
         if not backoff.first_us:
             return _ready(records)
@@ -653,10 +663,11 @@ class SharePartition:
         self._advance()
 
     def release(self, member: str, now_us: int) -> bool:
-        """Release the records of a member that has left, and return whether it held any.
+        """Release the records that a member held when it left the group, and return whether it held
+        any.
 
-        These deliveries count toward the limit, because a record may be the reason why workers
-        crash.
+        These deliveries count toward share.delivery.count.limit, because a record may be the reason
+        why the member crashed.
         """
         return self._change_locked(lambda each: each.member == member, partial(self._lost, now_us))
 
@@ -679,8 +690,8 @@ class SharePartition:
         return bool(found)
 
     def end_pauses(self, now_us: int) -> bool:
-        """Make the records whose backoff pause is over ready for delivery, and return whether there
-        were any."""
+        """Make the failed records whose redelivery backoff has expired available to members again,
+        and return whether there were any."""
         over = [each for each in self._index.due(now_us) if _pauses(each)]
         self._change([(each.first, each.last, _ready) for each in over])
         return bool(over)
@@ -705,7 +716,7 @@ class SharePartition:
 
     @property
     def deadline(self) -> int | None:
-        """Return when the next acquisition lock or backoff pause expires, or None if there is
+        """Return when the next acquisition lock or redelivery backoff expires, or None if there is
         none."""
         return self._index.deadlines[0][0] if self._index.deadlines else None
 
@@ -732,7 +743,8 @@ class SharePartition:
             self._index.add(self._ranges[-1])
 
     def _advance(self) -> None:
-        """Move `start` past the leading records that are done, and drop their ranges."""
+        """Move the share partition's start offset past the leading records that need no further
+        delivery, and stop tracking them."""
         ranges = self._ranges
         count = next((i for i, each in enumerate(ranges) if not each.state.is_done), len(ranges))
         for each in ranges[:count]:
@@ -741,13 +753,15 @@ class SharePartition:
         self.start = ranges[0].first if ranges else self.end
 
     def _span(self, first: int, last: int) -> tuple[int, int]:
-        """Return the slice bounds of the ranges that overlap the offsets from `first` to `last`."""
+        """Return the start and end index of those entries in `self._ranges` (the sorted list of
+        offset ranges with their delivery states) that overlap the offsets from `first` to
+        `last`."""
         low = max(0, bisect_right(self._ranges, first, key=_FIRST) - 1)
         return low, bisect_right(self._ranges, last, key=_FIRST)
 
     def _between(self, first: int, last: int) -> list[_Range]:
-        """Return the ranges for the offsets from `first` to `last`, with the outer ones clipped to
-        these bounds."""
+        """Return the delivery states of the offsets from `first` to `last`, as ranges of
+        consecutive offsets. Ranges that extend beyond these bounds are clipped."""
         low, high = self._span(first, last)
         cut = [
             each._replace(first=max(each.first, first), last=min(each.last, last))

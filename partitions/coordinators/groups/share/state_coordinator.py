@@ -32,8 +32,8 @@ from raftlog.seams import Reactor
 from raftlog.time_slices import slices
 
 LIVE_BYTES_MAX = 64 * 1024 * 1024
-"""Above this size of live records in one partition of `__share_group_state`, new share partitions
-are refused."""
+"""When the current records (the latest value of each key) in one partition of `__share_group_state`
+exceed this size, new share partitions are refused."""
 SLICE_KEYS = 500
 SLICE_UPDATES = 50
 
@@ -64,7 +64,8 @@ class ShareStateCoordinator(PartitionCoordinator):
           from backup has ever truncated its log, and otherwise 0 (`Rewinds.present_epoch`).
         """
         self.committed: dict[ShareKey, ShareSnapshot] = {}
-        """This has the committed state of each share partition, with its updates merged in."""
+        """This has the committed state of each share partition: its last full snapshot, with all
+        later incremental updates applied."""
         self._of_group: dict[str, dict[ShareKey, ShareSnapshot]] = {}
         """This indexes the committed states of share partitions (`committed`) by group id."""
         self._pending: dict[ShareKey, ShareSnapshot | None] = {}
@@ -157,8 +158,8 @@ class ShareStateCoordinator(PartitionCoordinator):
         return self._pending[key] if key in self._pending else self.committed.get(key)
 
     def of_group(self, group_id: str) -> dict[ShareKey, ShareSnapshot]:
-        """Return a copy of a group's committed states in this partition of
-        `__share_group_state`."""
+        """Return a copy of the committed delivery states that this partition of
+        `__share_group_state` has for a share group, one for each topic partition."""
         return dict(self._of_group.get(group_id, {}))
 
     def _write(
@@ -252,10 +253,12 @@ class ShareStateCoordinator(PartitionCoordinator):
     def write(
         self, key: ShareKey, value: ShareSnapshot, done: Done, *, is_update: bool = False
     ) -> None:
-        """Store a partition leader's new state, unless that leader is fenced.
+        """Store the delivery state that a topic partition's leader sends for the share partition
+        `key`, unless a newer leader or an administrator's reset has fenced that leader.
 
-        The snapshot epoch must be higher than the stored one, so that a delayed earlier write is
-        refused. An incremental update must have exactly the next snapshot epoch.
+        The snapshot epoch in `value`, a counter that rises with each write, must be higher than the
+        stored one, so that a delayed earlier write is refused. For an incremental update
+        (`is_update`) it must be exactly one higher.
         """
         known = self.get(key)
         if known is None:
@@ -275,8 +278,9 @@ class ShareStateCoordinator(PartitionCoordinator):
             done(ErrorCode.INVALID_REQUEST)
 
     def begin_at(self, key: ShareKey, start: int, done: Done) -> None:
-        """Reset the group's start offset in this partition, as an administrator does. The new state
-        epoch fences a leader that has the old state."""
+        """Reset the start offset of the share partition `key` to `start`, on behalf of an
+        administrator. This raises the state epoch (KIP-932), so that writes are refused from a
+        partition leader that still has the old state."""
         known = self.get(key)
         state_epoch, leader_epoch = 0, state_records.NO_EPOCH
         if known is not None:

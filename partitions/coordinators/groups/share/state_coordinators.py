@@ -75,7 +75,8 @@ EXPIRE_US = 600_000_000
 STATE_BYTES_MAX = 1024 * 1024
 REMIND = "write_missing_dead_letters"
 LISTED_MAX = 100_000
-"""One broker lists at most this many partitions of a share group."""
+"""When a broker is asked for which topic partitions its share coordinators store a share group's
+state, its response lists at most this many."""
 
 
 class _State:
@@ -105,7 +106,8 @@ class ShareProgress(NamedTuple):
 
     start: int
     done: int
-    """This counts the offsets after `start` that are already done."""
+    """This counts the offsets after the share group's start offset that need no further delivery,
+    for example because they were accepted."""
     leader_epoch: int
 
 
@@ -236,7 +238,8 @@ class ShareStates:
 
     @property
     def takes_updates(self) -> bool:
-        """Return whether the cluster's feature level allows incremental writes with `update`."""
+        """Return whether the cluster's feature level allows sending a share coordinator only the
+        changes of a share partition's state (with `update`), instead of a full snapshot."""
         return self._coordinators.takes_updates
 
     def update(self, key: ShareKey, value: ShareSnapshot, done: Done) -> None:
@@ -249,8 +252,8 @@ class ShareStates:
         self._ask("delete_share_state", key, [], lambda error, _: done(error))
 
     def of_group(self, group_id: str, done: OnList) -> None:
-        """Ask every broker with a share coordinator for the group's states, and call `done` with
-        the progress in each partition."""
+        """Ask every broker with a share coordinator for the share group's stored delivery states,
+        and call `done` with how far the group has got in each topic partition."""
         nodes = self._coordinators.nodes(self._leaders)
         if nodes is None:
             done(ErrorCode.COORDINATOR_NOT_AVAILABLE, {})
@@ -296,7 +299,8 @@ class ShareStates:
         confirmed()
 
     def delete_all(self, group_id: str, done: Done) -> None:
-        """Delete every state of the group."""
+        """Delete the share group's stored delivery state for all topic partitions, at all share
+        coordinators."""
 
         def listed(error: ErrorCode, states: dict[ShareKey, ShareProgress]) -> None:
             if error is not ErrorCode.NONE:

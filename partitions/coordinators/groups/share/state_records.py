@@ -29,7 +29,8 @@ from partitions.wire import share_state_records as schema
 NO_EPOCH = -1
 NO_OFFSET = -1
 _SNAPSHOT = bytes(2)
-"""A snapshot's key begins with type 0. Type 1, Kafka's ShareUpdate, is never written here."""
+"""In `__share_group_state`, the key of a ShareSnapshot record begins with these bytes, for record
+type 0. Type 1, Kafka's ShareUpdate, is never written by this broker."""
 _UPDATE = (21000).to_bytes(2)
 _SLOT_BYTES = 4
 _BATCH_BYTES = 20
@@ -67,8 +68,8 @@ class ShareSnapshot(NamedTuple):
     """This has the start offset and the records' states. The start is NO_OFFSET until the
     partition's leader has chosen where the group begins."""
     done: int = 0
-    """This counts the offsets after the start that are already done, for computing the lag
-    (KIP-1226)."""
+    """This counts the offsets after the share group's start offset that need no further delivery.
+    The group's lag is computed with it (KIP-1226)."""
     state_epoch: int = 0
     """The state epoch rises when an administrator sets the group's offset."""
     leader_epoch: int = NO_EPOCH
@@ -79,8 +80,8 @@ class ShareSnapshot(NamedTuple):
     created_ms: int = 0
     written_ms: int = 0
     deleted: int = 0
-    """This counts the offsets that the log deleted before the group had finished them. Kafka has no
-    such field."""
+    """This counts the offsets that retention or DeleteRecords removed from the topic partition
+    before the share group had finished them. Kafka has no such field."""
 
     def updated(self, update: ShareSnapshot) -> ShareSnapshot:
         """Return the snapshot that results from applying the incremental `update` to this one."""

@@ -92,8 +92,9 @@ class _Sharing:
         fair.got(len(tasks))
 
     def assign_active(self, sizes: Mapping[str, int]) -> None:
-        """Assign the active tasks. A task's previous owner is preferred to a member with a standby
-        copy, because it has all of the state."""
+        """Choose for each task the member that runs it as the active task. The member that ran it
+        before is preferred to one that had it as a standby, because it has all of the task's state.
+        `sizes` has each subtopology's number of tasks."""
         fair = _Fair(sum(sizes.values()), len(self.tasks))
         left = {name: list(range(size)) for name, size in sorted(sizes.items())}
         for role in TaskRole:
@@ -152,8 +153,9 @@ class _Sharing:
     def _spread(
         self, work: SubtopologyRole, numbers: Iterable[int], copies: int, fair: _Fair
     ) -> None:
-        """Give `copies` copies of each task to the least loaded processes that do not have that
-        task yet."""
+        """Assign each of the tasks with the partition numbers `numbers` to `copies` processes
+        (application instances), in the subtopology and role that `work` names. The least loaded
+        processes that do not have the task yet are chosen."""
         if not copies:
             return
         task_ids, members = self._task_ids, self._members

@@ -318,8 +318,9 @@ class StreamsGroup(AssignedGroup[Instance, StreamsHeartbeat, StreamsAnswer]):
 
 
 class Endpoints:
-    """This tracks which instance of the application serves which partitions, for interactive
-    queries. Members get the table again when its epoch has changed."""
+    """This keeps the table of which instance of a streams application serves which partitions, for
+    interactive queries. The table has an epoch that rises with each change, and a member that
+    reports another epoch is sent the table again."""
 
     def __init__(self) -> None:
         self.epoch = 0

@@ -42,8 +42,8 @@ class Assessed(NamedTuple):
     epoch."""
 
     topology_epoch: int = -1
-    """This is the epoch of the topology, or -1 if its topics were missing or wrongly
-    partitioned."""
+    """This is the epoch (version number) of the application's topology, or -1 if topics that the
+    topology needs were missing or had the wrong number of partitions."""
     configs: tuple[Pair, ...] = ()
     """These are the assignor's settings as (name, value) pairs, such as num.standby.replicas."""
 

@@ -56,15 +56,17 @@ class Instance(Subscription):
 
 @dataclass(frozen=True, slots=True)
 class StreamsHeartbeat(MemberHeartbeat):
-    """This is a StreamsGroupHeartbeat request, in which `owned` has tasks. A field is None if it
-    has not changed since the member's last heartbeat."""
+    """This is a StreamsGroupHeartbeat request. Its inherited field `owned` has the tasks that the
+    member runs, instead of partitions. A field is None if it has not changed since the member's
+    last heartbeat."""
 
     topology: Topology | None = None
     """A member sends the application's topology only when it joins."""
     process_id: str | None = None
     endpoint: Endpoint | None = None
     endpoints_epoch: int = 0
-    """This is the epoch of the last table of endpoints that the member has received."""
+    """This is the epoch (version number) of the last table that the member has received of which
+    application instance serves interactive queries for which partitions."""
     tags: tuple[tuple[str, str], ...] | None = None
     shuts_down: bool = False
     """The member requests that all instances of the application shut down."""
@@ -111,7 +113,7 @@ class StreamsAnswer(HeartbeatAnswer):
     statuses: tuple[StreamsStatus, ...] = ()
     endpoints_epoch: int = 0
     endpoints: tuple[Located, ...] | None = None
-    """This lists which endpoint serves which partitions, or is None if the member's copy is
-    current."""
+    """This lists, for each application instance's host and port, the partitions for which it serves
+    interactive queries. It is None if the member already has the current list."""
     missing: tuple[InternalTopic, ...] = ()
     """The caller should create these internal topics, which the topology needs."""
