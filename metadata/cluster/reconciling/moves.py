@@ -150,6 +150,19 @@ class Moves:
         broker = self._image.brokers.get(node)
         return broker is not None and broker.replica in (partition.former or partition.replicas)
 
+    def _has_arrived(self, node: int, partition: Partition) -> bool:
+        """Return whether the reassignment in progress has made the broker an in-sync voter, so that
+        assigning the partition to it takes no more space.
+
+        The broker need not be assigned any more. Reports lag, so a copy can complete while the
+        controller abandons it. The leader has then removed the old replica from the Raft group, and
+        cannot add it again if its broker is down.
+        """
+        led = self._situation.led.get(partition.group)
+        if led is None or not partition.former or self._holds(node, partition):
+            return False
+        return node in led.in_sync and node not in self._damaged(partition)
+
     def _is_re_replicated(self, node: int) -> bool:
         """Return whether an operator has requested `quorate broker re-replicate` for the broker."""
         return (OperationKind.REFILL, node) in self._image.wishes
@@ -287,6 +300,8 @@ class Moves:
         )
 
     def _fits(self, node: int, partition: Partition, percent: int = 100) -> bool:
+        if self._has_arrived(node, partition):
+            return True
         disk, lacking = self._situation.disks.get(node), self.lacking[node].get(partition.group)
         if not self._leaves_space(node, partition):
             return False
@@ -356,7 +371,7 @@ class Moves:
         self._copying.add(topic_partition)
         self._own_copying.add(topic_partition)
         for node in nodes:
-            if not self._holds(node, partition):
+            if not (self._holds(node, partition) or self._has_arrived(node, partition)):
                 size = self._situation.size(partition.group)
                 self.lacking[node].setdefault(partition.group, size)
 

@@ -33,6 +33,7 @@ class Model:
     def __init__(self, layout, sizes=None, down=(), used=None):
         self.image, self.sizes = image(1, 2, 3, brokers=5), sizes or [1] * len(layout)
         self.used, self.damaged, self.behind = used or {}, set(), set()
+        self.voters = {}  # by group, where the leader has changed them during a move
         self.apply(
             *[r.BrokerUnfenced(node, node) for node in range(1, 6) if node not in down],
             r.TopicCreated(TOPIC, "t"),
@@ -60,7 +61,7 @@ class Model:
         live = {broker.node for broker in self.image.unfenced()}
         led = []
         for each, size in zip(self.partitions, self.sizes, strict=True):
-            voters = set(nodes_of(each.former or each.replicas))
+            voters = self.voters.get(each.group) or set(nodes_of(each.former or each.replicas))
             good = voters & live - self.behind - self.damaged
             if 2 * len(voters & live - self.damaged) > len(voters):
                 led.append(LedPartition(each.group, size, tuple(good), tuple(voters - good)))
@@ -152,6 +153,22 @@ def test_copies_are_given_up_when_clients_have_taken_their_space(is_mutant, monk
     model.used[4] = 830
     assert [*model.step(lost=frozenset({5})).values()] == ([] if is_mutant else [(1, 2, 5)] * 2)
     assert not model.step(lost=frozenset({5}))
+
+
+def test_a_copy_that_completes_while_it_is_given_up_is_assigned_again():
+    model, lost = Model([(1, 2, 5)], [30], down=(5,), used={3: TOTAL, 4: 850}), frozenset({5})
+    assert model.step(lost=lost) == {FIRST: (1, 2, 4)}
+    model.used[4] = 905
+    assert model.step(lost=lost) == {FIRST: (1, 2, 5)}
+    assert not model.step(lost=lost)
+    model.voters[1] = {1, 2, 4}
+    model.damaged = {4}
+    assert not model.step(lost=lost)
+    model.damaged = set()
+    assert not model.plan(lost=lost).moves.lacking[4]
+    assert model.step(lost=lost) == {FIRST: (1, 2, 4)}
+    assert not model.step(lost=lost)
+    assert not model.plan(lost=lost).moves.problems
 
 
 def test_a_re_replication_that_is_given_up_is_made_up_for():
