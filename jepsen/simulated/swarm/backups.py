@@ -114,6 +114,9 @@ class Backups(Copying):
             await restoring.open()
             return True
 
+        # Records that become due after the last backup are delivered by both clusters, and each
+        # gives them its own append time.
+        ends = self._ends_of_stamped_targets()
         for name, work in ("create", self._copy), ("verify", self._verify), ("restore", restore):
             if not await self._repeat(work):
                 raise Violation("refused-command", f"`backup {name}` never succeeds")
@@ -121,7 +124,7 @@ class Backups(Copying):
             self._findings.add("false-success", f"the restore has not opened {sorted(closed)}")
         await self._context.pause(1)  # a delay topic that repeats deliveries does so now
         for topic in (*topics, READ):
-            await self._compare(topic)
+            await self._compare(topic, ends.get(topic, ()))
         if is_whole:
             await self._compare_group(1)
             await copied_state.compare_access(self._old, self._new, self._findings)

@@ -114,7 +114,20 @@ class Copying:
                 return True
         return False
 
-    async def _compare(self, name: str) -> None:
+    def _ends_of_stamped_targets(self) -> dict[str, list[int]]:
+        """Return the high watermarks of the source's topics that have LogAppendTime, and into which
+        a delay topic delivers."""
+        image, ends = newest_image(self._source), {}
+        for name in copied_state.delay_topics_of(self._source).values():
+            topic = image.topic(name)
+            if topic and image.topic_config(name).get("message.timestamp.type") == "LogAppendTime":
+                found = [self._source.replicas(name, n) for n in range(len(topic.partitions))]
+                ends[name] = [max(each.high_watermark for each in it.values()) for it in found]
+        return ends
+
+    async def _compare(self, name: str, own_times_from: Sequence[int] = ()) -> None:
+        """Compare a topic's records in both clusters. `own_times_from` may give an offset for each
+        partition, from which each cluster has set the timestamps itself."""
         if name in copied_state.delay_topics_of(self._source):
             await copied_state.compare_delay_topic(self._source, self._target, name, self._findings)
             return
@@ -125,11 +138,20 @@ class Copying:
             old, new = [await read_whole(each, name, number) for each in (self._old, self._new)]
             start = (await bounds(self._old, name, number))[0]
             old, new = [[r for r in each if r.offset >= start] for each in (old, new)]
+            if own_times_from:
+                first = own_times_from[number]
+                old, new = [
+                    [r._replace(timestamp=-1) if r.offset >= first else r for r in each]
+                    for each in (old, new)
+                ]
             is_compacted = "compact" in configs.get("cleanup.policy", "")
             self._findings.checked["copied partitions"] += 1
             if latest(old) != latest(new) if is_compacted else old != new:
                 places = [[record.offset for record in each] for each in (old, new)]
                 detail = f"{name}-{number} has the offsets {places[0]}, and its copy {places[1]}"
+                if places[0] == places[1]:
+                    pair = next((a, b) for a, b in zip(old, new, strict=True) if a != b)
+                    detail = f"{name}-{number} has {pair[0]!r:.200}, and its copy {pair[1]!r:.200}"
                 self._findings.add("false-success", detail)
 
     async def _compare_group(self, wanted: int) -> None:
