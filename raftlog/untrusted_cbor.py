@@ -104,7 +104,9 @@ class CborScan:
         self._depth_left = depth_max
 
     def run(self) -> None:
-        """Raise InvalidCbor unless `data` is exactly one plain value."""
+        """Validate the bytes that were given to the constructor. Raise InvalidCbor unless they are
+        exactly one CBOR value that uses only the allowed types, and stays within the limits on the
+        number of items and on nesting."""
         try:
             self._values(1, -1)
         except IndexError as error:

@@ -139,8 +139,9 @@ class Pacer:
                 self.end_to_end.add(due_s, at_s - self._zero_s - due_s)
 
     def finish(self) -> None:
-        """Add the unsent records to the latencies. Call this after the other threads have
-        finished."""
+        """Add a latency for each record that the benchmark gave up sending: the time from its
+        scheduled send until the benchmark gave up. Call this once, after the threads that report
+        acknowledgements and arrivals have finished."""
         for due_s, until_s, count in self._waited:
             self.acknowledgement.add(due_s, until_s - due_s, count)
             self.end_to_end.add(due_s, until_s - due_s, count)

@@ -71,6 +71,7 @@ class Timeline:
             self.peaks[position] = value
 
     def rates(self) -> list[float]:
-        """Return each interval's sum per second, except for the last interval, which is
-        incomplete."""
+        """Return a rate for each time interval of the benchmark: the sum of the values added in it
+        (such as records), divided by its length in seconds. The last interval is left out, because
+        it is incomplete."""
         return [each / self.interval_s for each in self.sums[:-1]]

@@ -83,8 +83,9 @@ class Draft(NamedTuple):
     normalize: bool
 
     def entry(self, client: RegistryClient) -> SchemaEntry:
-        """Read the file, and build the entry to send. References without a version get the
-        latest."""
+        """Read the schema's file, and return the schema with its type and references, ready to send
+        to the schema registry. For a `--reference` that names no version, query the registry for
+        the latest version of the referenced subject."""
         kind, text = read_schema(self.file, self.type)
         references = []
         for name, chosen in self.references:

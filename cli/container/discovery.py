@@ -36,7 +36,8 @@ class Responses(NamedTuple):
 
     @property
     def all(self) -> list[BrokerMembership]:
-        """Return the responses of the voters and of all other containers in one list."""
+        """Return what each container that responded has reported about its broker and its cluster,
+        with the initial voters of the metadata quorum first."""
         return [*[seat.response for seat in self.seats if seat.response], *self.others]
 
 

@@ -1,11 +1,12 @@
-"""Measures for how long a system accepted no writes, during faults and after they are healed.
+"""This checker measures write outages in a test's history: for how long the system under test
+accepted no writes during each fault, and after the fault was healed.
 
-Slow recovery is not an anomaly, because systems do not promise a time. A system that does not
-recover is `stuck`, which is one.
+Slow recovery is only reported, because systems do not promise a recovery time. A system that does
+not recover at all fails the test with the anomaly `stuck`.
 
-The availability of a key is only known while clients write it. So an outage starts with the first
-attempt, and ends with the last one if clients move on to other keys. Simultaneous faults share a
-row of the report, because each of them may have caused the outage.
+The availability of a key is only known while clients try to write it. So an outage starts with the
+first attempt, and if the clients move on to other keys, it ends with their last attempt.
+Simultaneous faults share a row of the report, because each of them may have caused the outage.
 """
 
 from __future__ import annotations

@@ -141,8 +141,12 @@ class WorkloadMember:
             self._beat = now_s()
 
     async def commit(self, ends: Mapping[int, int], identity: Identity | None = None) -> None:
-        """Commit the offsets `ends`, given by the workload's number for each partition. `identity`
-        replaces the current member id and generation, to imitate a zombie consumer."""
+        """Commit offsets for this member's consumer group. `ends` maps a partition (numbered across
+        all test topics) to the offset to commit.
+
+        If `identity` is given, the request carries that member id and generation instead of the
+        current ones, to imitate a zombie consumer.
+        """
         who = offsets.CommittingMember(*(identity or self.identity), self.instance)
         wanted = {self._partitions[key]: offset for key, offset in ends.items()}
         with self._speaking_as(who.member):

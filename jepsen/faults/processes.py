@@ -115,7 +115,8 @@ class Isolation(NodeFault):
         system.links.disturb("cut", (), cause=self)
 
     def before_heal(self, system: System, nodes: list[int]) -> None:
-        """Act on the isolated nodes at the end of the fault, while they are still cut off."""
+        """Subclasses implement this hook to do something to the isolated `nodes`, such as killing
+        them, just before the network partition is healed."""
         raise NotImplementedError
 
     def evidence(self, system: System) -> Evidence:

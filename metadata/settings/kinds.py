@@ -79,8 +79,8 @@ class TopicRules:
     nor false."""
     writers: tuple[PartitionWriter, ...]
     error: str = "POLICY_VIOLATION"
-    """This is the name of the Kafka error with which a write is refused if this kind or state of
-    topic does not allow its writer."""
+    """A write to the topic by anyone who is not listed in `writers` is refused with the Kafka error
+    code of this name."""
     advice: str = ""
     """When a write to the topic is refused, this hint is appended to the error message, such as
     "clients may only read it"."""

@@ -30,9 +30,13 @@ list."""
 
 
 class StoreLevelMarker:
-    """This marks the directory before the replica first writes data above feature level 1. Create
-    it before the replica starts. If the marker cannot be written, the member stops, as after any
-    failed write."""
+    """Marks the key-value store's data directory as upgraded, so that old releases refuse to open
+    it. The mark is written before the replica first stores a log entry or a snapshot in a newer
+    format (a feature level above 1).
+
+    Create this object before the replica starts. If the mark cannot be written, the store's member
+    stops, as after any failed write.
+    """
 
     def __init__(self, fs: FileSystem, replica: MachineReplica[None]) -> None:
         self._fs = fs

@@ -59,9 +59,12 @@ class Salvage(NamedTuple):
     """Rebuilding the damaged log needs this much additional disk space. It is 0 if an interrupted
     attempt has already moved the damaged files aside."""
     replaced: tuple[OffsetGap, ...] = ()
-    """These offset ranges hold intact batches, which the repair of a damaged partition nevertheless
-    drops and counts as lost. Their transactions are aborted, and no other offset is free for the
-    new abort markers."""
+    """The repair of a damaged partition overwrites the intact batches in these offset ranges with
+    abort markers, and also lists the ranges in `lost`.
+
+    The repair must abort the transactions of those batches. Each abort marker needs an offset, and
+    no other offset is free.
+    """
 
     def facts(self) -> dict[str, Any]:
         """Describe the planned repair of a damaged partition as a dictionary for JSON output.

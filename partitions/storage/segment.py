@@ -168,8 +168,8 @@ class BatchFile(ABC):
             position += at
 
     def position_of(self, offset: int) -> int:
-        """Return the byte position of the batch that contains `offset`; the file's size for its
-        end."""
+        """Return the byte position of the batch that contains `offset`, or the file's size if
+        `offset` is at or beyond the segment's end."""
         if offset >= self.end_offset:
             return self.size
         file_position = self.position_before(offset)

@@ -495,7 +495,8 @@ class Node:
 
         From now on this replica grants votes to others. With `first`, which marks the voter chosen
         to campaign before the others, it campaigns at the next tick, and otherwise after an
-        election timeout.
+        election timeout. With lease reads, it neither votes nor campaigns while the leader may
+        still hold its lease.
         """
         replica = self._replica
         replica.now_us = max(replica.now_us, now_us)

@@ -122,9 +122,10 @@ def _filled_pipe(data: bytes) -> Iterator[int]:
 def lock_holder(path: Path) -> int | None:
     """Return the id of the process that holds an flock on `path`, or None if none is found.
 
-    Holders must write their id into the file. Testing the lock could keep another process from
-    taking it at that moment. So it is tested only without /proc, and only if the last holder still
-    runs.
+    The holder is looked up in /proc/locks. On a system without /proc, its id is read from the file,
+    so every holder must write its id there. If that process still runs, the lock is then tested by
+    briefly taking it. That test is the last resort, because it could make another process fail to
+    get the lock.
     """
     try:
         if not kernel.has_proc():

@@ -135,8 +135,12 @@ class WalGroupState:
         replica offline, and then recycled the WAL records that showed where its log ended."""
         self.is_marked_with_end = False
         self.cut_stamp = 0
-        """This is the value of the WAL's counter of truncations and snapshot installs at this
-        group's latest one. A checkpoint that was taken at a lower count is outdated."""
+        """This records when the Raft group's log was last truncated or replaced by a snapshot, as a
+        value of a counter that the WAL raises at each such event in any group.
+
+        The WAL ignores a checkpoint (a statement of how far the group's own files are synced) that
+        was begun at a lower count, because the entries that it covers may have been removed since.
+        """
         self.checkpoint: Checkpoint | None = None
         self.trusted = 0
         """The Raft group's own log files are durable, and match its current log, up to this

@@ -623,7 +623,9 @@ class Wal:
         return bool(self._rows) or self._owed
 
     def write_round(self) -> int:
-        """Write everything staged. Returns the group commit's number, or 0 if nothing was staged.
+        """Write everything staged, and return the group commit's number, or 0 if there was nothing
+        to write. An empty group commit is written if `stage_empty_round` or the recycling of a
+        segment has requested one.
 
         More than RECORDS_MAX records make several group commits, of which the last is returned.
         """

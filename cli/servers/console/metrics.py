@@ -149,7 +149,12 @@ class Metrics:
 
 
 async def _port(client: Client, broker: int, address: Address) -> Address | None:
-    """Return a broker's admin port, or None if it has none or only a remote loopback address."""
+    """Look up the address of a broker's admin port in its settings. `address` is the broker's Kafka
+    address, whose host is used if the admin port listens on all interfaces.
+
+    Return None if the broker has no admin port, or if that port is unreachable because it listens
+    only on the loopback interface of another machine.
+    """
     kind = configs.ConfigOwnerType.BROKER
     found = await configs.describe(client, kind, [str(broker)], [_SETTING], address)
     setting = found.get(str(broker), {}).get(_SETTING)

@@ -40,8 +40,12 @@ so that rounding errors cannot look like progress."""
 CHOICES = 16
 """When a broker must give up a replica, the best of this many candidates is chosen."""
 PARTNERS = 2
-"""When a replica leaves an overloaded broker, another one moves back in return. This many
-candidates at or above the ideal load are tried for that, and also the next lighter one."""
+"""This limits the search for a replica that a lightly loaded broker can swap for one of an
+overloaded broker.
+
+The ideal partner would make the two brokers' loads equal. Balancing tries the nearest replica that
+is lighter than that ideal, and then this many of the nearest that are at least as heavy.
+"""
 FAILURES_MAX = 16
 """Balancing stops swapping replicas between a pair of brokers once more than this many replicas in
 a row have found no useful counterpart to swap with."""

@@ -65,7 +65,8 @@ class ReconcilerHistory:
         }
 
     def stalled(self, now_us: int) -> frozenset[int]:
-        """Return the brokers whose copies have made no progress for STALLED_US."""
+        """Return the ids of the brokers that are catching up on partitions, but have reduced the
+        backlog of none of them for at least STALLED_US (two minutes)."""
         return self._standing.at_least(STALLED_US, now_us)
 
     def note_re_replications(self, groups: Iterable[int], now_us: int) -> None:

@@ -89,7 +89,8 @@ class ClusterSituation:
     """The reports by node id. Brokers that did not respond, or run an earlier release, have
     none."""
     earlier: frozenset[int] = frozenset()
-    """These brokers have responded, but run an earlier release that sends no report."""
+    """These brokers responded when the controller requested a report on their replicas, but run an
+    older release of quorate that cannot make such a report."""
     voters: frozenset[int] = frozenset()
     """The brokers that vote in the metadata quorum now."""
     absent: frozenset[int] = frozenset()

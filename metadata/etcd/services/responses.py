@@ -122,7 +122,12 @@ class _Changed:
         self._changes = False
 
     def header(self, changes: bool = False) -> Any:
-        """Return the next operation's header. `changes` is whether that operation changed a key."""
+        """Return the response header for the next operation of an etcd transaction. `changes` says
+        whether that operation changed a key.
+
+        Headers carry the store's revision from before the transaction until an operation changes a
+        key, and that revision plus one from then on.
+        """
         if changes and not self._changes:
             self._changes = True
             self._revision += 1

@@ -101,6 +101,11 @@ class ChangeRun:
 
 
 def live_before(versions: Versions, number: int) -> bytes | None:
-    """Return the packed version with this number, or None if it is a tombstone or was compacted."""
+    """Look up what a key held before a change. `number` is the store's sequence number of the key's
+    previous version.
+
+    Return that version, still encoded as bytes, or None if there is none, if it is a tombstone (the
+    key was deleted), or if compaction has removed it.
+    """
     packed = versions.get(number)
     return packed if packed is not None and numbers_of(packed)[4] else None

@@ -53,7 +53,8 @@ class CommittedGroup:
 
     @property
     def empty(self) -> bool:
-        """Return whether the group has no committed records left."""
+        """Return whether `__consumer_offsets` holds nothing for this group any more: neither
+        committed offsets nor records of its membership."""
         return self.members is None and not (self.offsets or self.consumer)
 
 

@@ -39,12 +39,13 @@ from raftlog.thresholds import threshold
 
 ATTEMPTS: Final = 5
 ABANDONED_MS = threshold(3_600_000, tiny=(0,))
-"""A prune treats a partition's copy that no recovery point uses as abandoned if nothing was written
-for this long before the oldest kept point. All copies with the same generation number count
-together.
+"""Pruning a backup uses this age, in milliseconds, to tell the leftovers of an interrupted backup
+run from a run that is still in progress.
 
-The prune may then delete the copy. A backup process that had only paused copies the partition
-again.
+A partition's copy that no recovery point uses counts as abandoned, and may be deleted, if its last
+write was more than this long before the oldest recovery point that is kept. Copies that one run
+began together (they share a generation number) are judged by the latest write to any of them. A
+backup process that had only paused copies the partition again.
 """
 
 

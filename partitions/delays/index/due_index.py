@@ -226,11 +226,12 @@ class DueIndex:
         return self._read(lambda end: self._first_waiting_offset(end, cancelled))
 
     def stored_at(self, offset: int) -> WaitingRecord | None:
-        """Return the committed record at an offset, even if it was delivered already, or is the
-        relocated copy of a record that the target topic has refused.
+        """Read the committed record at `offset` from the delay topic's log, or return None if there
+        is none.
 
-        Return None if there is none. This reads the record's batch from the log, and raises
-        CorruptLog if that is damaged.
+        Unlike the queries for waiting records, this also finds a record that was already delivered,
+        and the copy that is appended to the log to keep a record that the target topic has refused.
+        Raises CorruptLog if the record's batch is damaged.
         """
         if not self._log.log_start_offset <= offset < self._log.end:
             return None

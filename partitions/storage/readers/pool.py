@@ -141,8 +141,13 @@ class ReadPool:
     def read(
         self, path: str, length: int, position: int, opened: Callable[[str], File | None]
     ) -> bytes:
-        """Read bytes of a file from the buffer and the page cache, or raise WouldBlock or
-        CorruptLog. `opened(path)` returns the open file, or None if opening it might block."""
+        """Read `length` bytes at `position` of a file without waiting for the disk, from the data
+        that the reader threads have buffered or from the operating system's page cache.
+
+        Raises WouldBlock if the bytes are in neither, and CorruptLog if a thread has failed to read
+        them. The callback `opened(path)` must return the open file, or None if opening it might
+        block.
+        """
         chunks, end = self.buffer.files.get(path), position + length
         if chunks is None:
             return self._cached(path, position, end, opened)

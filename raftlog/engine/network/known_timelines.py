@@ -140,9 +140,14 @@ class KnownTimelines:
             self._send_all(replica.node)
 
     def _before_group_commit(self, is_election: bool) -> None:
-        """Add what this node knows of its peers' progress to the group commit that the write-ahead
-        log is about to write. In an election, also send the peers any news about processes and
-        their votes, ahead of this node's vote and of its requests for votes."""
+        """Run just before the write-ahead log writes a group commit (one batch of writes), and add
+        to it the number of each peer's latest known group commit. These numbers help to detect a
+        peer whose disk was rolled back.
+
+        With `is_election`, refresh the full timelines (the lists of processes that have run on each
+        data directory, and whether they voted) instead. Send the changes to the peers now, so that
+        they arrive before this node's vote or vote requests.
+        """
         if is_election:
             self.refresh()
             self.send()
