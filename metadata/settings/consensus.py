@@ -115,7 +115,8 @@ CONSENSUS: tuple[ConfigDef, ...] = (
         Whole(1, INT64),
         "Bytes of metadata entries after which a snapshot replaces the log. Five thousand entries "
         "trigger one too. After a snapshot of 16 MiB or more, the log must also grow by about half "
-        "of the snapshot's size.",
+        "of the snapshot's size. While a snapshot of any size is sent to a broker, it must grow by "
+        "about twice that snapshot's size.",
     ),
     ConfigDef(
         "unsafe.no.fsync",

@@ -57,9 +57,10 @@ GROWTH = 0.5
 size before the next one is due."""
 GROWTH_WHILE_SENT = 2.0
 SENT_US = 30_000_000
-"""For this long after a snapshot chunk was sent to a follower, the log must grow further than usual
-before a new snapshot is taken (`GROWTH_WHILE_SENT` instead of `GROWTH`), because a new one would
-restart the follower's transfer."""
+"""For this long after a snapshot chunk was sent to a follower, the log must grow by
+`GROWTH_WHILE_SENT` times the snapshot's size before a new one is taken, because that would restart
+the follower's transfer. This holds for small snapshots too: they may be due more often than a slow
+link can carry one."""
 AHEAD_BYTES = 4 * 1024 * 1024
 """A large snapshot is read this far ahead of a follower, on the background thread."""
 ENTRY_BYTES = 1024
@@ -165,10 +166,10 @@ class SnapshotScheduler:
         entries = index - self._last
         if entries < self._max_entries and self._unsaved_bytes < self._max_bytes:
             return False
-        if self._size < LARGE_BYTES:
-            return True
-        growth = GROWTH_WHILE_SENT if self._now_us() < self._sent_until_us else GROWTH
-        return self._unsaved_bytes + entries * ENTRY_BYTES >= self._size * growth
+        grown_bytes = self._unsaved_bytes + entries * ENTRY_BYTES
+        if self._now_us() < self._sent_until_us:
+            return grown_bytes >= self._size * GROWTH_WHILE_SENT
+        return self._size < LARGE_BYTES or grown_bytes >= self._size * GROWTH
 
     def _now_us(self) -> int:
         return self._engine.reactor.now_us()

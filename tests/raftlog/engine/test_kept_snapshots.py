@@ -342,3 +342,14 @@ def test_after_a_large_snapshot_the_log_grows_by_a_part_of_it(
     assert kept.node.taken == []
     kept.commit(30)
     assert len(kept.node.taken) == 1
+
+
+def test_a_small_snapshot_that_is_being_sent_is_not_replaced_whenever_one_is_due() -> None:
+    """Each new snapshot restarts the transfer, so a slow follower would never get one."""
+    kept = Kept(b"x" * 25 * snapshots.ENTRY_BYTES)
+    kept.node.slowest_live_match = 1000
+    kept.replica.read_snapshot(0, 1)
+    kept.commit(4 * EVERY)
+    assert kept.node.taken == []
+    kept.commit(EVERY)
+    assert len(kept.node.taken) == 1
