@@ -26,6 +26,7 @@ from functools import partial
 
 from metadata.cluster.image import Topic
 from metadata.settings import TopicConfig
+from metadata.settings.kinds import DELAY_TOPIC, OPENING, PartitionWriter
 from partitions.api.data.idle_delays import DELAY_PREFIX
 from partitions.api.data.recompression import recompressed
 from partitions.api.data.record_checks import RecordChecks, RecordsRefused
@@ -41,6 +42,7 @@ from partitions.errors import ErrorCode, KafkaError
 from partitions.internal_topics import check_not_internal
 from partitions.records import HEADER_BYTES, BatchHeader, Codec, parse_header, validate_batch
 from partitions.records.header import MAGIC, MAGIC_AT, check_magic
+from partitions.replicas.admission import check_writer
 from partitions.replicas.interface import NO_OFFSET, AppendOutcome, Replica
 from partitions.security import Operation, topic_resource, transaction_resource
 from partitions.storage.errors import OutOfOrderSequence
@@ -220,9 +222,7 @@ class _Produce(Gather[schema.ProduceResponse]):
             text = "a transactional batch in a request without transactional_id"
             raise KafkaError(ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED, text)
         now_ms, sent = self._services.reactor.wall_ms(), records
-        rules = (
-            replica.config if replica.delay_partition is None else replica.delay_partition.rules()
-        )
+        rules = _rules_of(topic, replica)
         try:
             records, header = accepted(
                 replica, records, self._checks, now_ms, self._may_recompress, header, rules
@@ -580,6 +580,19 @@ def accepted(
             records = memoryview(anew)
             header = _checked(replica, records)
     return records, header
+
+
+def _rules_of(topic: Topic, replica: Replica) -> TopicConfig:
+    """Return the settings against which a produced batch is validated.
+
+    Raise KafkaError for a delay topic that is not open yet, as its target's rules are unknown. The
+    append would refuse the batch too, but not if the topic opens while the batch waits.
+    """
+    if replica.delay_partition is not None:
+        return replica.delay_partition.rules()
+    if replica.config.kind is DELAY_TOPIC:
+        check_writer(topic.name, DELAY_TOPIC, OPENING, PartitionWriter.PRODUCER)
+    return replica.config
 
 
 def _only_batch(records: memoryview | None, version: int) -> BatchHeader:

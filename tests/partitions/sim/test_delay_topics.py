@@ -8,6 +8,7 @@ from random import Random
 import pytest
 
 from partitions.api.data.deliveries import DelayedDeliveries
+from partitions.api.data.transactional_batches import TransactionalBatches
 from partitions.client import NO_RETRY, ClientError, configs, delays
 from partitions.delays.delivery import STEP_RECORDS_MAX, PartitionDelivery
 from partitions.delays.replicas import DelayPartitions
@@ -192,6 +193,31 @@ def test_a_leader_takes_no_records_before_it_has_opened_the_delay_topic(monkeypa
     with pytest.raises(ClientError):
         scene.send(after("1s", b"a"))
     assert replica.log.last().offset == 0
+
+
+def test_a_batch_does_not_escape_the_targets_rules_by_waiting_for_its_coordinator(
+    monkeypatch,
+) -> None:
+    """The leader opens the delay topic while a transactional batch without a key would wait."""
+    unopened, open_, add = [], DelayPartitions.open, TransactionalBatches.add
+
+    def open_and_add(*args) -> None:
+        while unopened:
+            open_(*unopened.pop())
+        add(*args)
+
+    monkeypatch.setattr(DelayPartitions, "open", lambda *args: unopened.append(args))
+    monkeypatch.setattr(TransactionalBatches, "add", open_and_add)
+    scene = Scene(target={"cleanup.policy": "compact"})
+    producer = scene.cluster.transactional_producer("p")
+    scene.run(producer.start())
+    scene.run(producer.add([("r", 0)]))
+    producer.patience_us = SECOND_US
+    fields = {"producer_id": producer.identity[0], "producer_epoch": producer.identity[1]}
+    batch = scene.batch(after("1s", b"a", None), transactional=True, base_sequence=0, **fields)
+    with pytest.raises(ClientError, match="has not opened yet"):
+        scene.run(producer.produce("r", 0, batch))
+    assert scene.leading("r").log.last().offset == 0
 
 
 def test_refused_records_are_named_and_hold_up_no_other() -> None:
