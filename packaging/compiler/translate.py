@@ -268,5 +268,6 @@ if __name__ == "__main__":
     # time.
     gc.disable()
     found = translate(sys.argv[1], sys.argv[2:])
-    print(*found, sep="\n", file=sys.stderr, flush=True)
+    sys.stderr.writelines(f"{problem}\n" for problem in found)
+    sys.stderr.flush()
     os._exit(bool(found))
