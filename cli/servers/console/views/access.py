@@ -128,7 +128,7 @@ def _acl(visit: Visit) -> Acl:
 
 @routes.action("/rules")
 async def add_acl(visit: Visit) -> Done:
-    """Add one ACL."""
+    """Create the ACL that the form describes, with the permissions of the console's user."""
     forms.required(visit, "operation", "an operation")
     acl = _acl(visit)
     await acls.add(visit.client, [acl])
