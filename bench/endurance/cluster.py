@@ -66,10 +66,8 @@ class Cluster(Quorate):
         self.wait_until(self.listens)
 
     def quorate(self, node: int, *arguments: str) -> list[str]:
-        command = launcher.quorate(*arguments)
-        if self._plan.leak:
-            leak = self._plan.leak, str(self.directory / str(node)), str(self._plan.seconds)
-            command = launcher.command("bench.endurance.leak", *leak, *arguments)
+        leak = self._plan.leak, str(self.directory / str(node)), str(self._plan.seconds)
+        command = launcher.command("bench.endurance.broker", *leak, *arguments)
         return ["env", f"LD_PRELOAD={self._library}", *command]
 
     def settings(self, node: int) -> dict[str, str | int]:

@@ -1,18 +1,12 @@
-"""Runs `quorate` with a leak or a slowdown, which a run must find.
-
-The arguments are the kind, the data directory, the length of the run in seconds, and then those of
-`quorate`.
-"""
+"""Plants a leak or a slowdown in a broker's process, which a run must find."""
 
 from __future__ import annotations
 
 import os
-import sys
 import time
 from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
-from runpy import run_module
 from threading import Thread
 
 EVERY_S = 0.1
@@ -50,8 +44,6 @@ def _leak(kind: str, directory: Path, seconds: float) -> None:
         kept.append(LEAKS[kind](directory, (time.monotonic() - began) / seconds))
 
 
-if __name__ == "__main__":
-    arguments = sys.argv[1], Path(sys.argv[2]), float(sys.argv[3])
-    Thread(target=_leak, args=arguments, daemon=True).start()
-    del sys.argv[1:4]
-    run_module("cli.main", run_name="__main__")
+def plant(kind: str, directory: Path, seconds: float) -> None:
+    """Start a thread that leaks until the process ends. `seconds` is the length of the run."""
+    Thread(target=_leak, args=(kind, directory, seconds), daemon=True).start()
