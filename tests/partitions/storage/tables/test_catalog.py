@@ -59,6 +59,18 @@ def test_a_start_reads_the_end_of_the_active_sidecar():
     check(model, Random(0))
 
 
+def test_the_rows_of_deleted_segments_do_not_pile_up():
+    model, sizes = fresh(), []
+    for number in range(40):
+        offset = model.last.offset
+        grow(model, Random(number), 2)
+        model.committed = model.last.index
+        model.log.apply_trim(offset, model.committed)
+        model.save()
+        sizes.append(model.disk.size(CATALOG) if model.disk.exists(CATALOG) else 0)
+    assert 0 < max(sizes[20:]) < max(sizes[:20]) + catalog.SLACK_BYTES
+
+
 def test_a_start_reads_no_old_batches_if_the_last_sync_has_no_checkpoint():
     """The broker has stopped before it recorded that, several times in a row."""
     model = fresh(config=LogConfig(index_interval_bytes=100, producers_save_bytes=900))
