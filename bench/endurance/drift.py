@@ -1,7 +1,7 @@
 """Decides whether the brokers have become slower, and whether the run can show that at all.
 
-The run is cut into six periods. The last one is compared with a period of the same length that
-begins when the disks have filled. Samples near a restart are left out, because a restart raises
+The run is cut into six periods. The last one is compared with as many samples as a period has, from
+the time when the disks have filled. Samples near a restart are left out, because a restart raises
 latency and moves work between the brokers.
 
 A saturated machine also raises latency, without any fault of the brokers. It hides a rise of their
@@ -16,6 +16,7 @@ from statistics import median
 from bench.endurance.growth import CORES, LATENCY, SAMPLES_MIN, Points, Series, Trend
 from bench.endurance.plan import Plan
 from jepsen.reports.fault_windows import FaultWindow
+from partitions.replicas.preferred_leaders import CLIENTS_BACK_US
 
 PERIODS = 6
 MACHINE = "machine (% of all cores)"
@@ -34,15 +35,19 @@ def applies_to(series: Series) -> bool:
 
 def judge(series: Series, points: Points, plan: Plan, restarts: Sequence[FaultWindow]) -> Trend:
     """Compare the end of the run with the time at which it had just reached its steady state."""
-    # A sample covers the time up to its neighbour, and leaders return at the next imbalance check.
-    before_s, after_s = plan.sample_s, plan.sample_s + plan.imbalance_check_s
+    # A sample covers the time up to its neighbour. A broker gets its leaderships back when clients
+    # have had the time to reconnect to it, or else at the next imbalance check.
+    before_s = plan.sample_s
+    after_s = plan.sample_s + CLIENTS_BACK_US / 1e6 + plan.imbalance_check_s
     calm = [
         (at, value)
         for at, value in points
         if not any(it.begun / 1e9 - before_s < at < it.ended / 1e9 + after_s for it in restarts)
     ]
     length_s = plan.seconds / PERIODS
-    periods = [_within(calm, at, length_s) for at in (plan.filling_s, plan.seconds - length_s)]
+    last_s = plan.seconds - length_s
+    steady = _within(calm, plan.filling_s, last_s - plan.filling_s)
+    periods = steady[: round(length_s / plan.sample_s)], _within(calm, last_s, length_s)
     if min(map(len, periods)) < SAMPLES_MIN:
         return Trend("too few samples")
     first, last = medians = tuple(map(median, periods))

@@ -11,8 +11,8 @@ from threading import Thread
 
 EVERY_S = 0.1
 LEAKED_BYTES = 2048
-SLOWDOWN_CORES = 0.3
-"""The slowdown takes this share of a core at the end of the run, in the broker that stays up."""
+SLOWDOWN_SHARE = 0.5
+"""At the end of the run, the broker that stays up spins for this share of `EVERY_S` at a time."""
 
 
 def _grow_a_file(directory: Path, age: float) -> None:
@@ -22,7 +22,8 @@ def _grow_a_file(directory: Path, age: float) -> None:
 
 
 def _spin(directory: Path, age: float) -> None:
-    end = time.thread_time() + EVERY_S * SLOWDOWN_CORES * min(age, 1) ** 3
+    """It begins in the last third of the run, after the period that the end is compared with."""
+    end = time.thread_time() + EVERY_S * SLOWDOWN_SHARE * min(3 * age - 2, 1)
     while time.thread_time() < end:
         pass
 

@@ -46,7 +46,7 @@ class Plan(NamedTuple):
 
     @property
     def imbalance_check_s(self) -> int:
-        """A restarted broker gets its leaderships back within this time."""
+        """Leaders look this often for partitions whose preferred replica could lead again."""
         return round(self.cycle_s / 4)
 
     def restarts_s(self) -> list[float]:
