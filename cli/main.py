@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import importlib
 import os
 import sys
@@ -33,6 +34,9 @@ if TYPE_CHECKING:
 
 VARIABLE = "_QUORATE_COMPLETE"
 """The scripts of `quorate completion` set this environment variable to request completions."""
+YOUNG_OBJECTS = 20_000
+"""Python's garbage collector runs after this many new objects, as in a broker. With its default, it
+would scan the modules again and again while a command imports them."""
 
 
 class Entry(NamedTuple):
@@ -229,6 +233,16 @@ def cli() -> None:
     """
 
 
+def run_process() -> int:
+    """Run the command line of this process, which must exit next, and return its exit code."""
+    gc.set_threshold(YOUNG_OBJECTS)
+    code = main()
+    if "jepsen" not in sys.modules:  # It runs users' modules, which may have files left to flush.
+        gc.collect()  # This closes any client that is only left in a cycle.
+        gc.freeze()  # Otherwise, Python's exit frees every class and function, one by one.
+    return code
+
+
 def main(arguments: Sequence[str] | None = None) -> int:
     """Run one command, and return its exit code (see ExitCode)."""
     tolerate_any_text()
@@ -300,4 +314,4 @@ def _show(error: Failed | click.ClickException, output: str | None) -> int:
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    sys.exit(run_process())

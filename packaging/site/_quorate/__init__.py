@@ -35,9 +35,9 @@ def main() -> int:
     run.__file__ = os.path.join(ROOT, "raftlog", "launcher", "run.py")
     SourceFileLoader(run.__name__, run.__file__).exec_module(run)
     run.prefer_own_modules()
-    from cli.main import main
+    from cli.main import run_process
 
-    return main()
+    return run_process()
 
 
 class UsersFirst:
