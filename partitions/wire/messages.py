@@ -99,21 +99,42 @@ def message_classes(schema_name: str) -> SimpleNamespace:
 
 
 def _message_class(schema: WireSchema, name: str, base: type, **constants: object) -> type:
-    """Build a slotted class for a struct, with a compiled `__init__` that has no loop."""
-    fields = schema.structs[name]
-    names = [field.name for field in fields]
-    defaults = {f"_{field.name}": field.default for field in fields}
-    parameters = ", ".join(f"{n}=_{n}" for n in names)
-    body = "".join(f"    self.{n} = {n}\n" for n in names) or "    pass\n"
-    star = "*, " if names else ""
-    source = f"def __init__(self, {star}{parameters}):\n{body}"
-    scope: dict[str, Any] = dict(defaults)
-    exec(compile(source, f"<{name}.__init__>", "exec"), scope)
+    """Build a slotted class for a struct."""
     members = {
-        "__slots__": tuple(names),
-        "__init__": scope["__init__"],
+        "__slots__": tuple([field.name for field in schema.structs[name]]),
+        "__init__": _LazyInit(),
         "__module__": __name__,
         "__doc__": None,
         "SCHEMA": schema,
     }
     return type(name, (base,), members | constants)
+
+
+class _LazyInit:
+    """Stands in for the `__init__` of a message class, and replaces itself with the compiled one
+    when it is first used.
+
+    A broker names hundreds of classes at its start, and calls few of them: decoders do not use
+    `__init__`.
+    """
+
+    def __set_name__(self, owner: type[Message], name: str) -> None:
+        self._owner = owner
+
+    def __get__(self, message: Message | None, owner: type) -> Any:
+        init = _compile_init(self._owner.SCHEMA, self._owner.__name__)
+        self._owner.__init__ = init  # type: ignore[method-assign]
+        return init.__get__(message, owner)
+
+
+def _compile_init(schema: WireSchema, name: str) -> Any:
+    """Compile an `__init__` for a struct, which has no loop."""
+    fields = schema.structs[name]
+    names = [field.name for field in fields]
+    parameters = ", ".join(f"{n}=_{n}" for n in names)
+    body = "".join(f"    self.{n} = {n}\n" for n in names) or "    pass\n"
+    star = "*, " if names else ""
+    source = f"def __init__(self, {star}{parameters}):\n{body}"
+    scope: dict[str, Any] = {f"_{field.name}": field.default for field in fields}
+    exec(compile(source, f"<{name}.__init__>", "exec"), scope)
+    return scope["__init__"]
