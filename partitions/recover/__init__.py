@@ -34,14 +34,19 @@ The modules, in the order in which to read them:
 
 from __future__ import annotations
 
-from partitions.recover.audit import LOG_NAME, keep_report
-from partitions.recover.comparing import ReplicaComparison, compare
-from partitions.recover.copies import ExaminedDirectory, LocalReplica, examine, opened
-from partitions.recover.following import Following, follow, plan_follow
-from partitions.recover.forcing import Forced, force, plan, plan_salvages
-from partitions.recover.object_store import Bucket
-from partitions.recover.report import RecoveryReport, decode_report, encode_report
-from partitions.recover.salvage import Salvage
+from typing import TYPE_CHECKING
+
+from raftlog.lazy_exports import from_modules
+
+if TYPE_CHECKING:
+    from partitions.recover.audit import LOG_NAME, keep_report
+    from partitions.recover.comparing import ReplicaComparison, compare
+    from partitions.recover.copies import ExaminedDirectory, LocalReplica, examine, opened
+    from partitions.recover.following import Following, follow, plan_follow
+    from partitions.recover.forcing import Forced, force, plan, plan_salvages
+    from partitions.recover.object_store import Bucket
+    from partitions.recover.report import RecoveryReport, decode_report, encode_report
+    from partitions.recover.salvage import Salvage
 
 __all__ = [
     "LOG_NAME",
@@ -65,3 +70,10 @@ __all__ = [
     "plan_follow",
     "plan_salvages",
 ]
+
+if not TYPE_CHECKING:  # A starting broker only needs `open_peers`.
+    __getattr__ = from_modules(
+        __name__,
+        "audit comparing copies following forcing object_store report salvage",
+        frozenset(__all__),
+    )
