@@ -21,13 +21,13 @@ from cli.shared_options import (
 from cli.terminal.output import emit_rows, note
 from metadata.cluster.acls import (
     MATCH,
+    Acl,
     AclFilter,
     AclOperation,
     AclPermission,
     AclResourceType,
     PatternType,
 )
-from metadata.cluster.records import Acl
 from partitions.tools.errors import Invalid, NotFound
 
 CLUSTER: Final = "kafka-cluster"

@@ -14,12 +14,13 @@ from cli.dev.plan import BrokerPlan, DevPlan
 from cli.offline.first_users import first_users
 from metadata.cluster.acls import (
     WILDCARD,
+    Acl,
     AclOperation,
     AclPermission,
     AclResourceType,
     PatternType,
 )
-from metadata.cluster.records import Acl, AclSet, FirstUser
+from metadata.cluster.records import AclSet, FirstUser
 from metadata.cluster.scram_credentials import ScramMechanism
 from metadata.input import files
 from metadata.input.text import shell_word

@@ -10,7 +10,8 @@ and peers are fully validated before use. Start reading at `records`, then `imag
 - `image` holds the state, and `machine` applies committed entries to it.
 - `decisions` turns requests into records, with pure functions. `errors` has their refusals.
 - `reconciling` plans work of many steps, such as decommissioning a broker.
-- `feature_levels` says which formats a cluster may write.
+- `feature_levels` says which formats a cluster may write, and `feature_range` which levels a
+  broker supports.
 - `leaders` tracks the partitions' leaders, which brokers exchange and never log.
 - `live_settings` and `logged_settings` read dynamic settings, while running and at startup.
 - `acls`, `scram_credentials` and `racks` have rules that other packages share.

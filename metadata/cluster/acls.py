@@ -1,4 +1,4 @@
-"""Defines Kafka's numeric codes for ACLs, and the filters that select ACLs."""
+"""Defines ACLs, Kafka's numeric codes for them, and the filters that select them."""
 
 from __future__ import annotations
 
@@ -7,8 +7,6 @@ from collections.abc import Iterable, Mapping
 from enum import IntEnum
 from ipaddress import IPv4Network, IPv6Network, ip_network
 from typing import Final, NamedTuple
-
-from metadata.cluster.records import Acl
 
 ANY: Final = 1
 """In a filter, this code matches every resource type, pattern type, operation or permission."""
@@ -66,6 +64,21 @@ class AclPermission(IntEnum):
 
     DENY = 2
     ALLOW = 3
+
+
+class Acl(NamedTuple):
+    """An ACL. The numbers are Kafka's (ResourceType, PatternType, AclOperation,
+    AclPermissionType)."""
+
+    resource_type: int
+    resource_name: str
+    pattern_type: int
+    principal: str
+    """For example `User:alice`, or `User:*` for everybody."""
+    host: str
+    """An IP address, or `*`."""
+    operation: int
+    permission: int
 
 
 class AclFilter(NamedTuple):

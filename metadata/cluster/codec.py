@@ -18,7 +18,9 @@ from typing import Any, NamedTuple
 import cbor2
 
 from metadata.cluster import records as r
+from metadata.cluster.acls import Acl
 from metadata.cluster.errors import RecordError, UnknownRecord
+from metadata.cluster.feature_range import FeatureRange
 from raftlog.cbor_schema import (
     BOOL,
     Bytes,
@@ -74,13 +76,13 @@ LISTENER = Struct(
         ("security_protocol", Text(32, low=1)),
     ),
 )
-FEATURE = Struct(r.FeatureRange, (("name", Text(64, low=1)), ("low", LEVEL), ("high", LEVEL)))
+FEATURE = Struct(FeatureRange, (("name", Text(64, low=1)), ("low", LEVEL), ("high", LEVEL)))
 REPLICA = Struct(shared_replica_id, (("node", NODE), ("directory", UUID)))
 
 SMALL = Int(0, 127)
 PRINCIPAL = Text(1_000, low=1)
 ACL = Struct(
-    r.Acl,
+    Acl,
     (
         ("resource_type", SMALL),
         ("resource_name", PRINCIPAL),

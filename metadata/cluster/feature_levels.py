@@ -45,7 +45,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from metadata.cluster.errors import ErrorCode, MetadataError, UnknownRecord
-from metadata.cluster.records import FeatureRange
+from metadata.cluster.feature_range import FeatureRange
 
 if TYPE_CHECKING:  # Commands need only the constants, and start sooner without the image.
     from metadata.cluster.image.state import MetadataImage

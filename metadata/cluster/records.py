@@ -14,6 +14,8 @@ from dataclasses import dataclass
 from enum import IntEnum
 from typing import NamedTuple
 
+from metadata.cluster.acls import Acl
+from metadata.cluster.feature_range import FeatureRange
 from raftlog.types import ReplicaId
 
 
@@ -26,14 +28,6 @@ class AdvertisedListener(NamedTuple):
     port: int
     security_protocol: str
     """PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL."""
-
-
-class FeatureRange(NamedTuple):
-    """The range of a feature's levels that a broker supports, including both ends."""
-
-    name: str
-    low: int
-    high: int
 
 
 class ConfigResourceType(IntEnum):
@@ -315,21 +309,6 @@ class ConfigSet:
     resource_name: str
     key: str
     value: str | None
-
-
-class Acl(NamedTuple):
-    """An ACL. The numbers are Kafka's (ResourceType, PatternType, AclOperation,
-    AclPermissionType)."""
-
-    resource_type: int
-    resource_name: str
-    pattern_type: int
-    principal: str
-    """For example `User:alice`, or `User:*` for everybody."""
-    host: str
-    """An IP address, or `*`."""
-    operation: int
-    permission: int
 
 
 @dataclass(frozen=True, slots=True)

@@ -7,7 +7,8 @@ from dataclasses import dataclass
 from typing import Any, NamedTuple
 
 from metadata.cluster.feature_levels import FEATURES
-from metadata.cluster.records import AdvertisedListener, FeatureRange
+from metadata.cluster.feature_range import FeatureRange
+from metadata.cluster.records import AdvertisedListener
 from metadata.quorum.controller_operations import (
     EPOCH,
     HEARTBEAT,

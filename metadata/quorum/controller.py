@@ -13,6 +13,7 @@ from functools import partial
 from typing import Any, NamedTuple, TypeVar
 
 from metadata.cluster import decisions as decide
+from metadata.cluster.acls import Acl
 from metadata.cluster.decisions import BrokerSessions, Capacity, TopicDefaults
 from metadata.cluster.decisions.lost_partitions import recreate_lost
 from metadata.cluster.decisions.object_store_owner import set_owner_token
@@ -22,7 +23,7 @@ from metadata.cluster.decisions.topics import CreatedTopic
 from metadata.cluster.errors import MetadataError
 from metadata.cluster.feature_levels import FORMER_FEATURES, LEVEL_MAX, PENDING_OPERATIONS
 from metadata.cluster.image import MetadataImage
-from metadata.cluster.records import Acl, ConfigResource, FirstUser
+from metadata.cluster.records import ConfigResource, FirstUser
 from metadata.quorum.client import NOT_CONTROLLER
 from metadata.quorum.controller_operations import (
     ADD_VOTER,

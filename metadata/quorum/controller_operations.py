@@ -10,11 +10,10 @@ from __future__ import annotations
 from typing import Final
 
 from metadata import rpc
-from metadata.cluster.acls import AclFilter
+from metadata.cluster.acls import Acl, AclFilter
 from metadata.cluster.codec import FEATURE, OWNER_TOKEN_FIELDS, STOPPING_MAX
 from metadata.cluster.decisions import ConfigOperation
 from metadata.cluster.records import (
-    Acl,
     AdvertisedListener,
     ConfigResourceType,
     OperationKind,

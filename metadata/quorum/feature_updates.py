@@ -9,7 +9,7 @@ from metadata.cluster.codec import FEATURE
 from metadata.cluster.decisions import raise_feature_level, unconfirmed
 from metadata.cluster.decisions.features import supports
 from metadata.cluster.feature_levels import FEATURES
-from metadata.cluster.records import FeatureRange
+from metadata.cluster.feature_range import FeatureRange
 from metadata.quorum.proposals import Proposals
 from metadata.rpc import OnAnswer, Rpc, RpcAnswer
 from raftlog.cbor_schema import ANYTHING, Items

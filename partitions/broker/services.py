@@ -10,9 +10,10 @@ from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from typing import TypedDict
 
+from metadata.cluster.acls import Acl
 from metadata.cluster.image import MetadataImage
 from metadata.cluster.live_settings import LiveSettings
-from metadata.cluster.records import Acl, BrokerRegistered, ConfigResource, ConfigResourceType
+from metadata.cluster.records import BrokerRegistered, ConfigResource, ConfigResourceType
 from metadata.quorum.leader_notices import LeaderNotices
 from metadata.rpc import Rpc
 from metadata.settings import ConfigEntry, TopicEntries, broker_entries, group_entries

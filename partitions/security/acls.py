@@ -20,8 +20,7 @@ from __future__ import annotations
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
-from metadata.cluster.acls import WILDCARD, AclPermission, Network, PatternType, network_of
-from metadata.cluster.records import Acl
+from metadata.cluster.acls import WILDCARD, Acl, AclPermission, Network, PatternType, network_of
 from partitions.security.authorizer import Caller, Operation, Principal, Resource, ResourceKind
 
 EVERYBODY: Final = "User:*"

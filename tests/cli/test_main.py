@@ -134,6 +134,7 @@ def test_admin_commands_start_without_the_brokers_tables_and_codecs(subject: str
     script = (
         f"import sys, partitions.tools.admin.{subject};"
         "heavy = {'metadata.cluster.image', 'metadata.settings', 'partitions.records'};"
+        "heavy |= {'metadata.cluster.records'};"
         "print(*sorted(heavy & set(sys.modules)))"
     )
     assert subprocess.check_output([sys.executable, "-c", script], text=True).split() == []

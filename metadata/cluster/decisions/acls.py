@@ -8,6 +8,7 @@ from typing import Final
 
 from metadata.cluster.acls import (
     WILDCARD,
+    Acl,
     AclFilter,
     AclOperation,
     AclPermission,
@@ -19,7 +20,7 @@ from metadata.cluster.decisions.decision import Decision
 from metadata.cluster.errors import ErrorCode, MetadataError
 from metadata.cluster.feature_levels import ADDRESS_RANGES, SECURITY, require_level
 from metadata.cluster.image import MetadataImage
-from metadata.cluster.records import Acl, AclSet
+from metadata.cluster.records import AclSet
 
 ACLS_MAX: Final = 10_000
 """A cluster has at most this many ACLs, because every broker indexes them in memory."""

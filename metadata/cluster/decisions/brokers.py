@@ -17,6 +17,7 @@ from metadata.cluster.decisions.features import supports
 from metadata.cluster.decisions.sessions import BrokerSessions
 from metadata.cluster.errors import ErrorCode, MetadataError, RecordError
 from metadata.cluster.feature_levels import STORE_MEMBERS
+from metadata.cluster.feature_range import FeatureRange
 from metadata.cluster.image import BrokerImage, Cluster, MetadataImage
 from metadata.cluster.records import (
     AdvertisedListener,
@@ -25,7 +26,6 @@ from metadata.cluster.records import (
     BrokerRemoved,
     BrokerUnfenced,
     ClusterCreated,
-    FeatureRange,
     FirstUser,
     StoreFoundersSet,
 )

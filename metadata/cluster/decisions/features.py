@@ -8,8 +8,9 @@ from types import MappingProxyType
 from metadata.cluster.decisions.decision import Decision
 from metadata.cluster.errors import ErrorCode, MetadataError
 from metadata.cluster.feature_levels import LEVEL_FEATURE
+from metadata.cluster.feature_range import FeatureRange
 from metadata.cluster.image import MetadataImage
-from metadata.cluster.records import FeatureLevelSet, FeatureRange
+from metadata.cluster.records import FeatureLevelSet
 
 _NOBODY: Mapping[int, int] = MappingProxyType({})
 _NEEDS_PROTECTION = (

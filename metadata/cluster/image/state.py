@@ -7,8 +7,8 @@ from dataclasses import dataclass, field
 from types import MappingProxyType
 from typing import TypeVar
 
+from metadata.cluster.acls import Acl
 from metadata.cluster.records import (
-    Acl,
     BrokerRegistered,
     ConfigResource,
     ConfigResourceType,

@@ -10,8 +10,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from metadata.cluster.acls import AclFilter, acl_text
-from metadata.cluster.records import Acl
+from metadata.cluster.acls import Acl, AclFilter, acl_text
 from metadata.quorum.controller_operations import CREATE_ACLS, DELETE_ACLS
 from partitions.api.framework.context import Answer, RequestContext
 from partitions.api.framework.controller_calls import RequestItems, fail

@@ -7,13 +7,13 @@ from enum import IntEnum
 from typing import Final
 
 from metadata.cluster.acls import (
+    Acl,
     AclFilter,
     AclOperation,
     AclPermission,
     AclResourceType,
     PatternType,
 )
-from metadata.cluster.records import Acl
 from partitions import wire
 from partitions.client import ANY, CONTROLLER, Client
 from partitions.errors import ErrorCode

@@ -9,8 +9,7 @@ from datetime import UTC, datetime
 from types import MappingProxyType
 from typing import Final, NamedTuple
 
-from metadata.cluster.acls import AclFilter
-from metadata.cluster.records import Acl
+from metadata.cluster.acls import Acl, AclFilter
 from metadata.settings import BROKER_CONFIGS, BrokerSettings, ConfigType, broker_definition
 from metadata.settings.addresses import Endpoint
 from metadata.settings.consistency import ADMIN, ETCD, STORE, TLS_PROTOCOLS

@@ -11,13 +11,13 @@ from cli.servers.console.routes import ConsoleRoutes, Data, Done, ViewRefused, u
 from cli.servers.console.views import forms
 from cli.servers.console.visit import Visit
 from metadata.cluster.acls import (
+    Acl,
     AclFilter,
     AclOperation,
     AclPermission,
     AclResourceType,
     PatternType,
 )
-from metadata.cluster.records import Acl
 from metadata.cluster.scram_credentials import ITERATIONS_USUAL, ScramMechanism
 from partitions.tools.errors import Denied
 from partitions.tools.security import acls, quotas, users
