@@ -140,6 +140,25 @@ def test_admin_commands_start_without_the_brokers_tables_and_codecs(subject: str
     assert subprocess.check_output([sys.executable, "-c", script], text=True).split() == []
 
 
+def test_a_broker_starts_without_the_store_and_the_forced_recoveries() -> None:
+    script = (
+        "import sys, partitions.server.host.process, partitions.recover.open_peers;"
+        "heavy = {'metadata.store.state.machine', 'partitions.recover.forcing'};"
+        "print(*sorted(heavy & set(sys.modules)))"
+    )
+    assert subprocess.check_output([sys.executable, "-c", script], text=True).split() == []
+
+
+def test_a_process_collects_its_garbage_once_and_leaves_its_modules_to_the_exit() -> None:
+    script = (
+        "import gc; from cli.main import run_process; generations = [];"
+        "gc.callbacks.append(lambda phase, about: generations.append(about['generation']));"
+        "run_process(); print(generations[::2], len(gc.get_objects()) < 100)"
+    )
+    command = [sys.executable, "-c", script, "--help"]
+    assert subprocess.check_output(command, text=True).splitlines()[-1] == "[2] True"
+
+
 def test_version(quorate: Runner) -> None:
     result = quorate("--version")
     assert result.code == ExitCode.OK

@@ -8,7 +8,8 @@ import sys
 import pytest
 
 from partitions import wire
-from partitions.wire import ApiKey
+from partitions.wire import ApiKey, messages
+from partitions.wire.schema import load_schema
 
 PRODUCE = wire.produce
 FETCH = wire.fetch
@@ -186,3 +187,17 @@ def test_a_process_that_uses_the_codec_does_not_import_kio() -> None:
     assert "kio" not in run.stdout
     assert "trio" not in run.stdout
     assert "partitions" in run.stdout
+
+
+def test_the_init_of_a_message_is_compiled_at_its_first_use_and_then_kept(monkeypatch) -> None:
+    compiled, compile_init = [], messages._compile_init
+
+    def counted(schema, name):
+        compiled.append(name)
+        return compile_init(schema, name)
+
+    monkeypatch.setattr(messages, "_compile_init", counted)
+    kind = messages._message_class(load_schema("heartbeat"), "HeartbeatResponse", wire.Response)
+    assert compiled == []
+    assert [kind(error_code=27).error_code, kind().error_code] == [27, 0]
+    assert compiled == ["HeartbeatResponse"]
