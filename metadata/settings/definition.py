@@ -6,6 +6,7 @@ import re
 from collections.abc import Callable
 from dataclasses import dataclass
 from enum import Enum, IntEnum
+from functools import cached_property
 from typing import NamedTuple, Protocol
 
 from metadata.input.units import Unit, duration_ms, unit_of
@@ -251,7 +252,7 @@ class Alias(NamedTuple):
     factor: int
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class ConfigDef:
     """The definition of one setting."""
 
@@ -309,7 +310,7 @@ class ConfigDef:
         last = self.name.rpartition(".")[2]
         return last if last in ("ms", "bytes") else ""
 
-    @property
+    @cached_property
     def measure(self) -> Unit | None:
         """The unit of a duration, a size or a rate; None for other settings."""
         return unit_of(self.name) if self.type in _NUMBERS else None
@@ -390,4 +391,8 @@ class ConfigDef:
 
     def default_value(self) -> ConfigValue:
         """Return the parsed default, or None if the setting has none."""
+        return self._parsed_default
+
+    @cached_property
+    def _parsed_default(self) -> ConfigValue:
         return None if self.default is None else self.parse(self.default)

@@ -315,7 +315,10 @@ def _topic_entry(name: str, overrides: Mapping[str, str], layers: BrokerLayers) 
 
 def _entry(name: str, d: ConfigDef, synonyms: list[Synonym], read_only: bool) -> ConfigEntry:
     first = synonyms[0]
-    value = None if first.text is None else d.parse(first.text, first.name)
+    if first.text == d.default:
+        value = d.default_value()
+    else:
+        value = None if first.text is None else d.parse(first.text, first.name)
     return ConfigEntry(name, d, first.text, value, first.source, read_only, tuple(synonyms))
 
 
