@@ -78,11 +78,14 @@ def merged(timeline: Timeline, news: Iterable[TimelineRun]) -> Timeline:
     both gets the higher last group commit, and counts as having voted if either list says so."""
     runs = {run.key: run for run in timeline}
     for run in news:
-        known = runs.get(run.key, run._replace(is_catching_up=False))
-        runs[run.key] = known._replace(
-            last_round=max(known.last_round, run.last_round),
-            has_voted=known.has_voted or run.has_voted,
-        )
+        known = runs.get(run.key)
+        if known is None:
+            runs[run.key] = run._replace(is_catching_up=False)
+        elif known != run:
+            runs[run.key] = known._replace(
+                last_round=max(known.last_round, run.last_round),
+                has_voted=known.has_voted or run.has_voted,
+            )
     return tuple([runs[key] for key in sorted(runs)])
 
 
