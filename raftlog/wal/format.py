@@ -259,6 +259,8 @@ def group_commit_headers(epoch: int, data: bytes) -> Iterator[tuple[int, GroupCo
 
     Headers are searched for at every byte, so they are also found behind damage.
     """
+    if GROUP_COMMIT_MAGIC[0] not in data:
+        return  # Most of a segment is zeros, and one byte is much faster to search for.
     for flags in (0, FLAG_CLEAN):
         needle = _PREFIX.pack(GROUP_COMMIT_MAGIC, flags, epoch)
         at = data.find(needle)
