@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
+from functools import cache
 from types import SimpleNamespace
 from typing import Any
 
@@ -16,6 +17,7 @@ Count = Callable[[Path], int]
 """Path of an array in the body -> how many elements it shall have."""
 
 
+@cache
 def schema_of(key: int) -> WireSchema:
     """The schema of an API."""
     return load_schema(load_index()[key].name)

@@ -6,16 +6,19 @@ import html
 import json
 import math
 import re
-from collections.abc import AsyncIterator, Iterator, Sequence
+from collections.abc import AsyncIterator, Collection, Iterator, Sequence
 from contextlib import asynccontextmanager, closing, contextmanager
+from functools import cache
 from pathlib import Path
 from typing import Any, NamedTuple
+from unittest.mock import patch
 from urllib.parse import urlencode
 
 import trio
 
 from cli.servers.console.app import Console
 from cli.servers.console.metrics import Metrics, parsed
+from cli.servers.console.rendering import Templates
 from cli.servers.console.routes import ConsoleRoutes
 from cli.servers.console.site import Site
 from cli.servers.console.views import table
@@ -92,6 +95,14 @@ class Tab:
         await self.client.network.sleep(seconds)
 
 
+_compiled_templates = cache(Templates)
+
+
+def shared_templates(paths: Collection[str]) -> Templates:
+    """Templates have no state, and to compile them takes longer than the rest of most tests."""
+    return _compiled_templates(frozenset(paths))
+
+
 @asynccontextmanager
 async def opened(
     cluster: SimCluster, *, read_only: bool = False, subjects: Sequence[ConsoleRoutes] = table.ALL
@@ -108,7 +119,9 @@ async def opened(
     metrics = Metrics(logins.anonymous.network, read, cluster.bootstrap)
     async with trio.open_nursery() as nursery:
         with closing(Site(logins, nursery, metrics, read_only, patience_s=math.inf)) as site:
-            yield Tab(cluster, site, Console(site, subjects))
+            with patch("cli.servers.console.app.Templates", shared_templates):
+                console = Console(site, subjects)
+            yield Tab(cluster, site, console)
         nursery.cancel_scope.cancel()
 
 
