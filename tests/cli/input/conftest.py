@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import socket
 import socketserver
 import threading
@@ -54,6 +55,7 @@ def default(listeners, tmp_path, monkeypatch):
     """The listener at the default address."""
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("HOME", str(tmp_path))
+    monkeypatch.setenv("SSL_CERT_FILE", os.devnull)  # The system's CAs take long to load.
     for name in ("XDG_CONFIG_HOME", "QUORATE_PROFILE", "QUORATE_CLIENT_CONFIG"):
         monkeypatch.delenv(name, raising=False)
     for name in ("KAFKA_PORT", "META_PORT"):

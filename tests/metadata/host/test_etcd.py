@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import socket
+import time
 from contextlib import closing
 from http.client import HTTPConnection
 from pathlib import Path
@@ -60,7 +61,8 @@ def test_a_client_that_never_reads_is_disconnected(
             client.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
             with pytest.raises(ConnectionError):
                 while True:
-                    client.sendall(request % (len(body), body))
+                    client.sendall(request % (len(body), body) * 100)
+                    time.sleep(0.01)
         assert store.get("a") is not None
 
 

@@ -5,8 +5,10 @@ from __future__ import annotations
 import inspect
 import os
 import re
+import sqlite3
 import subprocess
 import sys
+from contextlib import closing
 from pathlib import Path
 from typing import get_type_hints
 
@@ -72,6 +74,15 @@ async def main() -> None:
 """
 
 
+def copy_mypy_cache(folder):
+    """It spares mypy the check of our packages. Another mypy may be writing it just now."""
+    for path in ROOT.glob(".mypy_cache/*/*.db"):
+        copy = folder / path.parent.name / path.name
+        copy.parent.mkdir(parents=True, exist_ok=True)
+        with closing(sqlite3.connect(path)) as source, closing(sqlite3.connect(copy)) as target:
+            source.backup(target)
+
+
 def test_mypy_finds_the_mistakes_and_nothing_else(tmp_path):
     programs = {
         "on_trio.py": PROGRAM.replace("API", "metadata"),
@@ -81,10 +92,11 @@ def test_mypy_finds_the_mistakes_and_nothing_else(tmp_path):
     }
     for name, text in programs.items():
         (tmp_path / name).write_text(text)
+    copy_mypy_cache(tmp_path / "cache")
     done = subprocess.run(
-        [sys.executable, "-m", "mypy", "--strict", "--follow-imports=silent", *programs],
-        cwd=tmp_path,
-        env=os.environ | {"MYPYPATH": f"{ROOT}{os.pathsep}{ROOT / 'packaging/site'}"},
+        [sys.executable, "-m", "mypy", *(tmp_path / name for name in programs)],
+        cwd=ROOT,
+        env=os.environ | {"MYPYPATH": "packaging/site", "MYPY_CACHE_DIR": str(tmp_path / "cache")},
         capture_output=True,
         text=True,
         check=False,
@@ -95,7 +107,9 @@ def test_mypy_finds_the_mistakes_and_nothing_else(tmp_path):
         for number, line in enumerate(text.splitlines(), 1)
         if line.endswith("# wrong")
     }
-    assert {*re.findall(r"(\S+): error", done.stdout)} == wrong, done.stdout + done.stderr
+    assert {*re.findall(r"(on_\w+\.py:\d+): error", done.stdout)} == wrong, (
+        done.stdout + done.stderr
+    )
 
 
 @pytest.mark.parametrize(

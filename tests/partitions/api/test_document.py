@@ -60,7 +60,8 @@ def sources() -> Iterator[Path]:
 
 def error_names(path: Path) -> Iterator[str]:
     """X of every `ErrorCode.X` in the module."""
-    for node in ast.walk(ast.parse(path.read_text(encoding="utf-8"))):
+    text = path.read_text(encoding="utf-8")
+    for node in ast.walk(ast.parse(text)) if "ErrorCode" in text else ():
         if (
             isinstance(node, ast.Attribute)
             and isinstance(node.value, ast.Name)
