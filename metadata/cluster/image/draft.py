@@ -70,7 +70,10 @@ class _DraftMap(Generic[K, V]):
     def _writable(self, key: K) -> dict[K, V]:
         self.touched[key] = None
         if self._copy is None:
-            self._copy = dict(self._base)
+            # Once a key has been deleted, dict() inserts each entry anew. copy() still clones the
+            # table, in less than half the time.
+            base = self._base
+            self._copy = base.copy() if isinstance(base, dict) else dict(base)
         return self._copy
 
 
