@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Callable
+from functools import partial
 from typing import Generic, Protocol, TypeVar
 
 from metadata.cluster.image import MetadataImage
@@ -80,10 +81,10 @@ class Coordinators(Generic[C]):
         self._reactor.call_at(self._reactor.now_us() + self._expiry_interval_us, self._expire)
 
     def _expire(self) -> None:
-        for coordinator in list(self._coordinators.values()):
-            if coordinator.state is CoordinatorState.ACTIVE:
-                coordinator.expire()
-        self.start()
+        # Each coordinator does its first slice of work at once, and there may be fifty of them.
+        for coordinator in self._coordinators.values():
+            self._slices.later(partial(_expire_if_active, coordinator))
+        self._slices.later(self.start)  # last, so that a short interval cannot fill the queue
 
     def leadership(self, replica: Replica) -> None:
         """Close a partition's old coordinator and create a new one as needed, after this replica
@@ -174,6 +175,11 @@ class Coordinators(Generic[C]):
         for _, coordinator in sorted(self._coordinators.items()):
             found[coordinator.state].append(coordinator)
         return found
+
+
+def _expire_if_active(coordinator: PartitionCoordinator) -> None:
+    if coordinator.state is CoordinatorState.ACTIVE:
+        coordinator.expire()
 
 
 def _not_ready(coordinator: PartitionCoordinator) -> KafkaError:

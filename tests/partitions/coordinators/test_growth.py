@@ -53,6 +53,23 @@ def test_the_expiry_of_offsets_goes_in_slices():
     assert_flat(lambda size: longest_slice_of_expiry(with_groups(size)[1]), 100)
 
 
+def test_the_coordinators_of_a_broker_do_not_all_begin_their_expiry_in_one_step():
+    def count(partitions):
+        services, _ = coordinating(partitions=partitions)
+        waiting, begun, most = [services.groups._expire], [], 0
+        services.reactor.call_soon = waiting.append
+        for coordinator in services.groups.all():
+            coordinator.expire = lambda: begun.append(None)
+        while waiting:
+            before = len(begun)
+            waiting.pop()()
+            most = max(most, len(begun) - before)
+        assert len(begun) == partitions
+        return most
+
+    assert_flat(count, 5)
+
+
 def test_offsets_expire_in_all_slices():
     services, coordinator = with_groups(120)
     services.reactor.wall_ms = lambda: 10**15
@@ -111,6 +128,13 @@ def test_a_new_epoch_reads_no_other_transactional_id():
         return lines
 
     assert_flat(count, 100)
+
+
+def test_the_expiry_of_share_states_copies_no_table_of_topics():
+    services, told = FakeServices(), []
+    services.share_states._when_topics_are_known(told.append)
+    services.catching_up.pop()(True)
+    assert told[0] is services.image().topics
 
 
 def test_a_share_group_reads_and_lists_only_its_own_states():

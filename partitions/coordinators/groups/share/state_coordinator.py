@@ -11,7 +11,7 @@ Three epochs keep a stale write from overwriting a newer state:
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Container, Iterator, Sequence
 from itertools import count
 
 from partitions.coordinators.groups.share import state_records
@@ -50,7 +50,7 @@ class ShareStateCoordinator(PartitionCoordinator):
         replica: Replica,
         reactor: Reactor,
         later: Callable[[Callable[[], None]], None],
-        know_topics: Callable[[Callable[[set[bytes]], None]], None],
+        know_topics: Callable[[Callable[[Container[bytes]], None]], None],
         remind: Callable[[ShareKey], None],
         present_epoch: Callable[[ShareKey], int],
     ) -> None:
@@ -312,7 +312,7 @@ class ShareStateCoordinator(PartitionCoordinator):
         keys = list(self.committed)  # later ones may be of topics that are not in the answer
         self._know_topics(lambda topics: self._in_slices(self._keep(keys, topics)))
 
-    def _keep(self, keys: list[ShareKey], topics: set[bytes]) -> Iterator[None]:
+    def _keep(self, keys: list[ShareKey], topics: Container[bytes]) -> Iterator[None]:
         for some in slices(keys, SLICE_KEYS):
             for key in some:
                 value = self.get(key)

@@ -27,7 +27,7 @@ dead-letter topic. It is needed because a new leader does not load a group that 
 from __future__ import annotations
 
 from base64 import urlsafe_b64encode
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Container, Sequence
 from functools import partial
 from typing import Any, NamedTuple
 
@@ -174,10 +174,10 @@ class ShareStateCoordinators(Coordinators[ShareStateCoordinator]):
         leader = leaders.leader(topic.partitions[key.partition].group)
         return None if leader is None else leader.node
 
-    def _when_topics_are_known(self, then: Callable[[set[bytes]], None]) -> None:
+    def _when_topics_are_known(self, then: Callable[[Container[bytes]], None]) -> None:
         def caught_up(sure: bool) -> None:
             if sure:
-                then(set(self._image().topics))
+                then(self._image().topics)
 
         self._catch_up(caught_up)
 
