@@ -15,7 +15,7 @@ FOLDERS = (
 WAYS = ("raise", ".contain(", "contain_call(", "on_fault(", ".fault(", "broken(", "not_checked(")
 HANDED_ON = {
     "raftlog/engine/wal_sync.py": "to the engine, like the error of a thread",
-    "partitions/api/discovery/metadata_queue.py": "to the sessions that wait, as Failed",
+    "partitions/api/framework/response_queue.py": "to the sessions that wait, as Failed",
     "partitions/api/framework/context.py": "to the session, as Failed",
     "partitions/server/host/authentication_threads.py": "to Authentications.not_checked",
     "partitions/object_stores/threads.py": "an object store's error, in its thread",

@@ -7,11 +7,14 @@ brokers.
 
 from __future__ import annotations
 
+from functools import partial
+
 from partitions.api.consumer_groups.descriptions import describe_each
 from partitions.api.consumer_groups.offset_commit import TIMEOUT_US
 from partitions.api.consumer_groups.services import GroupServices
 from partitions.api.framework.context import Answer, RequestContext, guarded
 from partitions.api.framework.gather import Gather
+from partitions.api.framework.listings import Rows, answer_listing, while_active
 from partitions.coordinators.groups.classic.messages import ClassicGroupState
 from partitions.coordinators.groups.kinds import Classic, ShareGroupKind
 from partitions.errors import ErrorCode, KafkaError
@@ -29,26 +32,40 @@ def list_groups(
 ) -> Answer[listing.ListGroupsResponse]:
     """List the groups that this broker coordinates, that match the filters, and that the client may
     describe."""
+    return answer_listing(
+        services,
+        services.listings,
+        context,
+        request,
+        partial(_listed, services, context, request),
+        lambda groups: listing.ListGroupsResponse(groups=groups),
+    )
+
+
+def _listed(
+    services: GroupServices, context: RequestContext, request: listing.ListGroupsRequest
+) -> Rows[listing.ListedGroup]:
     states = {state.strip().lower() for state in request.states_filter}
     types = {kind.lower() for kind in request.types_filter}
     everything = services.access.is_allowed(context, Operation.DESCRIBE, CLUSTER)
-    groups = []
-    for coordinator in services.groups.all():
+    allows = partial(services.access.is_allowed, context, Operation.DESCRIBE)
+    for coordinator in while_active(services.groups.all()):
         for group_id in sorted(coordinator.ids()):
-            group = coordinator.or_empty(group_id)
-            state = group.state
-            if (types and group.name not in types) or (states and state.lower() not in states):
-                continue
-            resource = group_resource(group_id)
-            if everything or services.access.is_allowed(context, Operation.DESCRIBE, resource):
-                listed = listing.ListedGroup(
+            group = coordinator.find(group_id)
+            if (
+                group is None  # it was deleted during the listing
+                or (types and group.name not in types)
+                or (states and group.state.lower() not in states)
+                or not (everything or allows(group_resource(group_id)))
+            ):
+                yield None
+            else:
+                yield listing.ListedGroup(
                     group_id=group_id,
                     protocol_type=group.protocol_type,
-                    group_state=state,
+                    group_state=group.state,
                     group_type=group.name,
                 )
-                groups.append(listed)
-    return listing.ListGroupsResponse(groups=groups)
 
 
 def describe(

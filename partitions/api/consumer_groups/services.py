@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
+from partitions.api.framework.response_queue import ResponseQueue
 from partitions.api.framework.services import BaseServices
 from partitions.coordinators.groups.coordinators import GroupCoordinators
 from partitions.coordinators.groups.share.leader import ShareLeader
@@ -21,3 +22,4 @@ class GroupServices(BaseServices):
     metadata and is stored permanently."""
     admission: TransactionAdmission
     share_groups: ShareLeader
+    listings: ResponseQueue = field(default_factory=ResponseQueue)

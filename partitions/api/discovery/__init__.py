@@ -3,7 +3,6 @@ coordinators.
 
 `api_versions`, `metadata`, `describe_cluster`, `describe_topic_partitions` and `find_coordinator`
 each handle one API, from this broker's copy of the metadata. `metadata_cache` keeps encoded
-responses, since thousands of clients send the same request at once, and `metadata_queue` builds the
-large ones step by step. `leader_guesses` names likely leaders during a network partition.
-`services` defines what the handlers may use of the broker.
+responses, since thousands of clients send the same request at once. `leader_guesses` names likely
+leaders during a network partition. `services` defines what the handlers may use of the broker.
 """

@@ -24,12 +24,11 @@ from metadata.cluster.decisions.topics import name_fault
 from metadata.cluster.image import BrokerImage, MetadataImage, Partition, Topic
 from metadata.cluster.leaders import Leader
 from partitions.api.discovery.leader_guesses import LeaderGuesses
-from partitions.api.discovery.metadata_cache import encode
-from partitions.api.discovery.metadata_queue import Steps
 from partitions.api.discovery.services import DiscoveryServices
 from partitions.api.framework.authorization import NOT_ASKED
 from partitions.api.framework.context import CancellablePending, EncodedBody, RequestContext
 from partitions.api.framework.leadership import endpoint
+from partitions.api.framework.response_queue import Steps, encode_body
 from partitions.api.framework.topic_creation import new_topic
 from partitions.errors import ErrorCode, KafkaError
 from partitions.internal_topics import INTERNAL_TOPICS
@@ -428,7 +427,7 @@ class _Question(NamedTuple):
     def _encoded(self, generation: Hashable, response: schema.MetadataResponse) -> EncodedBody:
         version = self.context.api_version
         if self.wanted is not None and len(self.wanted) > CACHED_NAMES_MAX:
-            return encode(version, response)
+            return encode_body(version, response)
         cache = self.services.metadata_cache
         return cache.encoded(generation, self._key(), version, lambda: response)
 

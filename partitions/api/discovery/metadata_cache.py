@@ -6,6 +6,7 @@ from collections.abc import Callable, Hashable
 
 from partitions import wire
 from partitions.api.framework.context import EncodedBody
+from partitions.api.framework.response_queue import encode_body
 
 ENTRIES_MAX = 64
 """The cache holds the responses to this many distinct requests, which differ in version, listener
@@ -14,28 +15,6 @@ ENTRY_BYTES_MAX = 4 * 1024 * 1024
 BYTES_MAX = 16 * 1024 * 1024
 """All cached Metadata responses together take at most this many bytes. Without a limit, those of a
 large cluster could exhaust the memory."""
-_HEAD_BYTES = 8
-"""The first this many bytes of an encoded response are its size and correlation id. They are not
-cached, because the connection writes them for each request."""
-
-
-def _throttle_at(version: int) -> int | None:
-    """Return the position of `throttle_time_ms` in an encoded body, or None before version 3.
-
-    It is the body's first field. From version 9, it follows one byte for the header's empty list of
-    tags.
-    """
-    if version < 3:
-        return None
-    return 1 if version >= 9 else 0
-
-
-def encode(version: int, answer: wire.metadata.MetadataResponse) -> EncodedBody:
-    """Encode a Metadata response without its size and correlation id, so that several requests can
-    share it."""
-    encoded = wire.encode_response(wire.ApiKey.METADATA, version, 0, answer)
-    errors = wire.error_finder(wire.ApiKey.METADATA)(answer)
-    return EncodedBody(b"".join(encoded)[_HEAD_BYTES:], errors, _throttle_at(version))
 
 
 class MetadataCache:
@@ -80,7 +59,7 @@ class MetadataCache:
         if body is not None:
             return body
         self.misses += 1
-        body = encode(version, make())
+        body = encode_body(version, make())
         if len(body.tail) <= ENTRY_BYTES_MAX:
             self._keep(question, body)
         return body

@@ -5,9 +5,9 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 
 from partitions.api.discovery.metadata_cache import MetadataCache
-from partitions.api.discovery.metadata_queue import MetadataQueue
 from partitions.api.framework.coordinator_topic import CoordinatorTopics
 from partitions.api.framework.leadership import PartitionLeadership
+from partitions.api.framework.response_queue import ResponseQueue
 from partitions.api.framework.services import BaseServices, ControllerRequests, Partitions
 from partitions.api.framework.topic_creation import TopicCreation
 from partitions.coordinators.groups.coordinators import GroupCoordinators
@@ -31,7 +31,7 @@ class DiscoveryServices(BaseServices):
     coordinator_topics: CoordinatorTopics
     auto_creation: TopicCreation
     metadata_cache: MetadataCache = field(default_factory=MetadataCache)
-    metadata_queue: MetadataQueue = field(default_factory=MetadataQueue)
+    metadata_queue: ResponseQueue = field(default_factory=ResponseQueue)
 
     def unfinished_topics(self) -> frozenset[str]:
         """Return the new topics that have no leaders yet, and are therefore reported as unknown.

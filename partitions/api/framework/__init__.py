@@ -4,6 +4,8 @@ context              the request's client, and the answers that a handler may re
 services             what all handlers get, and the interfaces of the rest of the broker
 authorization        checks permissions
 gather               combines results that arrive one by one into one response
+response_queue       builds large responses in steps
+listings             lists all groups or transactional ids
 byte_budget          limits the memory of responses and long polls
 leadership           finds the replica that may serve a request
 leader_confirmation  confirms a doubtful leadership before a read

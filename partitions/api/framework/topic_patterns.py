@@ -10,7 +10,7 @@ The library google-re2 is no substitute. It refuses expressions that Kafka accep
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Iterator
 from typing import Final, NamedTuple
 
 from partitions.api.framework.re2_syntax import (
@@ -48,29 +48,38 @@ the whole expression, where a match is complete."""
 def matching(pattern: str, names: Collection[str]) -> list[str]:
     """Return the topic names that match the pattern as a whole. Raise KafkaError if the pattern is
     invalid or takes too long."""
-    return _matching("subscribed_topic_regex", pattern, names, ALPHABET)
+    found = _matching("subscribed_topic_regex", pattern, names, ALPHABET)
+    return [name for name in found if name is not None]
 
 
-def matching_ids(field: str, pattern: str, ids: Collection[str]) -> list[str]:
-    """Return the ids, which may contain any characters, that match the pattern as a whole. `field`
-    names the request's field for error messages."""
-    if sum(map(len, ids)) <= ID_CHARACTERS_MAX:
-        alphabet = ALPHABET.union(*ids)
-        if len(alphabet) <= ALPHABET_MAX:
-            return _matching(field, pattern, ids, alphabet)
-    reason = f"{field}: there are too many ids for a pattern, or they have too many characters"
-    raise KafkaError(ErrorCode.INVALID_REGULAR_EXPRESSION, reason)
+def matching_ids(field: str, pattern: str, ids: Collection[str]) -> Iterator[str | None]:
+    """Yield the ids, which may contain any characters, that match the pattern as a whole. `field`
+    names the request's field for error messages.
+
+    None is yielded whenever an id was read without a result, so that the caller can let other work
+    run.
+    """
+    alphabet, characters = set(ALPHABET), 0
+    for each in ids:
+        alphabet.update(each)
+        characters += len(each)
+        if characters > ID_CHARACTERS_MAX or len(alphabet) > ALPHABET_MAX:
+            text = "there are too many ids for a pattern, or they have too many characters"
+            raise KafkaError(ErrorCode.INVALID_REGULAR_EXPRESSION, f"{field}: {text}")
+        yield None
+    yield from _matching(field, pattern, ids, frozenset(alphabet))
 
 
 def _matching(
     field: str, pattern: str, names: Collection[str], alphabet: frozenset[str]
-) -> list[str]:
+) -> Iterator[str | None]:
     try:
         if len(pattern) > PATTERN_CHARACTERS_MAX:
             raise ValueError(f"the pattern has more than {PATTERN_CHARACTERS_MAX} characters")
         steps = STEPS_MAX + STEPS_PER_TOPIC * len(names)
         automaton = _Automaton(*parse(pattern, alphabet), steps, alphabet)
-        return [name for name in names if automaton.matches(name)]
+        for name in names:
+            yield name if automaton.matches(name) else None
     except ValueError as error:
         reason = f"{field}: {error}"
         raise KafkaError(ErrorCode.INVALID_REGULAR_EXPRESSION, reason) from error

@@ -3,19 +3,21 @@ broker coordinates."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from functools import partial
 
 from partitions import wire
-from partitions.api.framework.context import RequestContext
+from partitions.api.framework.context import Answer, RequestContext
+from partitions.api.framework.listings import Rows, answer_listing, while_active
 from partitions.api.framework.topic_patterns import matching_ids
 from partitions.api.transactions.services import TransactionServices
-from partitions.coordinators.transactions.transaction import Transaction, TransactionStatus
+from partitions.coordinators.transactions.transaction import TransactionStatus
 from partitions.errors import ErrorCode, KafkaError
 from partitions.security import Operation, topic_resource, transaction_resource
 
 UNUSED_STATES = ("Dead", "PrepareEpochFence")
 """These transaction states of Kafka are accepted in the state filter of ListTransactions, but no
 transactional id ever has them in quorate."""
+_BY_LABEL = {status.label: status for status in TransactionStatus}
 
 
 def describe(
@@ -88,44 +90,66 @@ def list_transactions(
     services: TransactionServices,
     context: RequestContext,
     request: wire.list_transactions.ListTransactionsRequest,
-) -> wire.list_transactions.ListTransactionsResponse:
+) -> Answer[wire.list_transactions.ListTransactionsResponse]:
     """List the transactional ids that match all of the request's filters, and that the client may
     describe."""
-    by_label = {status.label: status for status in TransactionStatus}
-    states = {by_label[label] for label in request.state_filters if label in by_label}
-    found = [
-        wire.list_transactions.TransactionState(
-            transactional_id=name,
-            producer_id=known.producer_id,
-            transaction_state=known.status.label,
-        )
-        for name, known in _matching(services, request)
-        if (not request.state_filters or known.status in states)
-        and services.access.is_allowed(context, Operation.DESCRIBE, transaction_resource(name))
-    ]
-    if pattern := request.transactional_id_pattern:
-        by_id = {each.transactional_id: each for each in found}
-        found = [by_id[name] for name in matching_ids("transactional_id_pattern", pattern, by_id)]
-    return wire.list_transactions.ListTransactionsResponse(
-        error_code=0,
-        unknown_state_filters=[
-            label for label in request.state_filters if label not in (*by_label, *UNUSED_STATES)
-        ],
-        transaction_states=found,
+    unknown = [each for each in request.state_filters if each not in (*_BY_LABEL, *UNUSED_STATES)]
+    rows = _with_pattern if request.transactional_id_pattern else _filtered
+    return answer_listing(
+        services,
+        services.listings,
+        context,
+        request,
+        partial(rows, services, context, request),
+        lambda states: wire.list_transactions.ListTransactionsResponse(
+            error_code=0, unknown_state_filters=unknown, transaction_states=states
+        ),
     )
 
 
-def _matching(
-    services: TransactionServices, request: wire.list_transactions.ListTransactionsRequest
-) -> Iterator[tuple[str, Transaction]]:
+def _with_pattern(
+    services: TransactionServices,
+    context: RequestContext,
+    request: wire.list_transactions.ListTransactionsRequest,
+) -> Rows[wire.list_transactions.TransactionState]:
+    """Apply the pattern after all other filters, so that its limits only count the remaining
+    ids."""
+    by_id = {}
+    for row in _filtered(services, context, request):
+        if row is not None:
+            by_id[row.transactional_id] = row
+        yield None
+    pattern = request.transactional_id_pattern or ""
+    for name in matching_ids("transactional_id_pattern", pattern, by_id):
+        yield None if name is None else by_id[name]
+
+
+def _filtered(
+    services: TransactionServices,
+    context: RequestContext,
+    request: wire.list_transactions.ListTransactionsRequest,
+) -> Rows[wire.list_transactions.TransactionState]:
+    states = {_BY_LABEL[label] for label in request.state_filters if label in _BY_LABEL}
     producers, open_ms = set(request.producer_id_filters), request.duration_filter
+    allows = partial(services.access.is_allowed, context, Operation.DESCRIBE)
     now_ms = services.reactor.wall_ms()
     # An incomplete list would make the open transactions of a missing producer look as if they were
     # hanging.
-    for coordinator in services.transactions.all(complete=bool(producers)):
-        for name, known in coordinator.all():
-            if producers and known.producer_id not in producers:
-                continue
-            if open_ms >= 0 and now_ms - known.started_ms <= open_ms:
-                continue  # as in Kafka, ids without an open transaction may be old enough too
-            yield name, known
+    for coordinator in while_active(services.transactions.all(complete=bool(producers))):
+        for name in coordinator.ids():
+            known = coordinator.get(name)
+            if (
+                known is None  # it has expired during the listing
+                or (producers and known.producer_id not in producers)
+                # As in Kafka, ids without an open transaction may be old enough too.
+                or (open_ms >= 0 and now_ms - known.started_ms <= open_ms)
+                or (request.state_filters and known.status not in states)
+                or not allows(transaction_resource(name))
+            ):
+                yield None
+            else:
+                yield wire.list_transactions.TransactionState(
+                    transactional_id=name,
+                    producer_id=known.producer_id,
+                    transaction_state=known.status.label,
+                )

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from partitions.api.framework.coordinator_topic import CoordinatorTopic
+from partitions.api.framework.response_queue import ResponseQueue
 from partitions.api.framework.services import BaseServices, ControllerRequests
 from partitions.coordinators.groups.coordinators import GroupCoordinators
 from partitions.coordinators.transactions.coordinators import TransactionCoordinators
@@ -21,3 +22,4 @@ class TransactionServices(BaseServices):
     groups: GroupCoordinators
     markers: MarkerWriter
     offsets_topic: CoordinatorTopic
+    listings: ResponseQueue = field(default_factory=ResponseQueue)

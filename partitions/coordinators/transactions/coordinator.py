@@ -194,10 +194,9 @@ class TransactionCoordinator(PartitionCoordinator):
         return self._committed.by_status
 
     @only_reads
-    def all(self) -> Iterator[tuple[str, Transaction]]:
-        """Yield every transactional id of this coordinator with its state."""
-        for name, known in self._committed.by_id.items():
-            yield name, self._finished.get(name, known)
+    def ids(self) -> list[str]:
+        """Return a copy of this coordinator's transactional ids."""
+        return list(self._committed.by_id)
 
     def _answer(self, error: ErrorCode, done: Done) -> None:
         """Answer a request that writes no record.
@@ -500,7 +499,7 @@ class TransactionCoordinator(PartitionCoordinator):
 
     def _expire(self) -> Iterator[None]:
         before_ms = self._reactor.wall_ms() - self._settings().expiration_ms
-        for some in slices(list(self._committed.by_id), SLICE_IDS):
+        for some in slices(self.ids(), SLICE_IDS):
             for name in some:
                 if (known := self._committed.by_id.get(name)) is None:
                     continue

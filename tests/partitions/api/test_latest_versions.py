@@ -77,10 +77,11 @@ def test_transactions_are_listed_by_a_pattern(pattern: str, found: list[str]) ->
     ],
 )
 def test_ids_may_have_any_characters(pattern: str, found: list[str]) -> None:
-    assert matching_ids("field", pattern, ["app:1", "a b", "été", "да"]) == found
+    matches = matching_ids("field", pattern, ["app:1", "a b", "été", "да"])
+    assert [each for each in matches if each is not None] == found
 
 
 def test_the_work_of_a_pattern_is_bounded() -> None:
     for ids in (["x" * 3_000_000], [chr(1000 + n) for n in range(ALPHABET_MAX)]):
         with pytest.raises(KafkaError, match="too many"):
-            matching_ids("field", ".*", ids)
+            list(matching_ids("field", ".*", ids))

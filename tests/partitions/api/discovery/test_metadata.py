@@ -11,7 +11,7 @@ from structlog.testing import capture_logs
 from partitions import wire
 from partitions.api import ControllerReply, ItemOutcome
 from partitions.api.discovery import metadata
-from partitions.api.discovery.metadata_queue import PAUSE_US
+from partitions.api.framework.response_queue import PAUSE_US
 from partitions.errors import ErrorCode
 from partitions.security import CLUSTER, Operation
 from tests.partitions.api.client import Client

@@ -1,9 +1,8 @@
-"""Builds Metadata responses with many partitions one at a time, over several iterations of the
-event loop.
+"""Builds large responses one at a time, over several iterations of the event loop.
 
-In one iteration, a response with tens of thousands of partitions would take longer than an election
-timeout. Equal requests share a response, unless it was begun before they arrived: it might then
-lack a topic that their client has just created.
+In one iteration, a Metadata response with tens of thousands of partitions, or a listing of as many
+groups, would take longer than an election timeout. Equal requests share a response, unless it was
+begun before they arrived: it might then lack a topic or a group that their client has just created.
 """
 
 from __future__ import annotations
@@ -13,13 +12,29 @@ from collections.abc import Generator, Hashable
 from functools import partial
 from typing import NamedTuple, TypeAlias
 
+from partitions import wire
 from partitions.api.framework.context import CancellablePending, EncodedBody, FailedResponse
 from raftlog.seams import Reactor
 
 PAUSE_US = 1_000
-"""A large Metadata response is built a piece at a time. The broker waits this long between two
-pieces, so that other work can run."""
+"""A large response is built a piece at a time. The broker waits this long between two pieces, so
+that other work can run."""
+_HEAD_BYTES = 8
+"""The first this many bytes of an encoded response are its size and correlation id, which the
+connection writes for each request."""
 Steps: TypeAlias = Generator[None, None, EncodedBody]
+
+
+def encode_body(version: int, response: wire.Response) -> EncodedBody:
+    """Encode a response without its size and correlation id, so that several requests can share
+    it. If the response has `throttle_time_ms`, that must be its first field."""
+    key, schema = response.API_KEY, response.SCHEMA
+    throttle_at = None
+    if schema.fields(schema.response, version)[0].name == "throttle_time":
+        # In flexible versions, the header ends with one byte for its empty list of tagged fields.
+        throttle_at = 1 if version >= schema.flexible else 0
+    encoded = b"".join(wire.encode_response(key, version, 0, response))
+    return EncodedBody(encoded[_HEAD_BYTES:], wire.error_finder(key)(response), throttle_at)
 
 
 class _Job(NamedTuple):
@@ -27,21 +42,21 @@ class _Job(NamedTuple):
     answers: list[CancellablePending[EncodedBody]]
 
 
-class MetadataQueue:
-    """This is a broker's queue of large Metadata responses, which are built one after the other."""
+class ResponseQueue:
+    """This is a queue of large responses, which are built one after the other."""
 
     __slots__ = ("_is_busy", "_waiting")
 
     def __init__(self) -> None:
         self._waiting: OrderedDict[Hashable, _Job] = OrderedDict()
-        """These are the queued Metadata responses whose building has not begun, keyed by what the
-        request asks for. Requests with the same key share one response."""
+        """These are the queued responses whose building has not begun, keyed by what the request
+        asks for. Requests with the same key share one response."""
         self._is_busy = False
 
     def add(
         self, reactor: Reactor, question: Hashable, steps: Steps
     ) -> CancellablePending[EncodedBody]:
-        """Queue the building of a large Metadata response, and return it as a pending response.
+        """Queue the building of a large response, and return it as a pending response.
 
         The generator `steps` builds it, and yields wherever other work may run. `question`
         identifies what the request asks for; queued requests with an equal `question` share one
@@ -68,9 +83,8 @@ class MetadataQueue:
 
 
 def _advance(job: _Job) -> bool:
-    """Run the next step of building a Metadata response, and if that finishes it, send it to all
-    clients that wait for it. Return True if it is finished, or all those clients have
-    disconnected."""
+    """Run the next step of building a response, and if that finishes it, send it to all clients
+    that wait for it. Return True if it is finished, or all those clients have disconnected."""
     if all(answer.done for answer in job.answers):
         return True
     body: EncodedBody | FailedResponse

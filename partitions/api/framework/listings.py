@@ -1,0 +1,94 @@
+"""Builds the responses that list all of a broker's groups or transactional ids.
+
+Unused ids stay for days before they expire, so there may be hundreds of thousands. A long listing
+is therefore built and encoded in steps (`response_queue`). It has every id that exists from its
+first step to its last, in the state that the id had at one of these steps.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator
+from itertools import islice
+from typing import Any, TypeAlias, TypeVar
+
+from partitions import wire
+from partitions.api.framework.context import Answer, CancellablePending, EncodedBody, RequestContext
+from partitions.api.framework.response_queue import ResponseQueue, Steps, encode_body
+from partitions.api.framework.services import BaseServices
+from partitions.coordinators.runtime.coordinator import CoordinatorState, PartitionCoordinator
+from partitions.errors import ErrorCode, KafkaError
+from partitions.wire.varints import write_uvarint
+from raftlog.thresholds import threshold
+from raftlog.time_slices import slices
+
+IDS_PER_STEP = threshold(1_000, tiny=(2,))
+"""A listing examines this many ids before it lets other work run on the event loop."""
+
+C = TypeVar("C", bound=PartitionCoordinator)
+M = TypeVar("M", bound=wire.Message)
+R = TypeVar("R", bound=wire.Response)
+Rows: TypeAlias = Iterator[M | None]
+"""This yields the rows of a listing. It yields None for each id that it examines without producing
+a row, so that this work counts towards a step too. It may raise KafkaError."""
+
+
+def while_active(coordinators: Iterable[C]) -> Iterator[C]:
+    """Yield each coordinator, and raise KafkaError if it has closed by the time the caller has read
+    it. A closed coordinator has dropped its members, so its groups would look empty."""
+    for coordinator in coordinators:
+        yield coordinator
+        if coordinator.state is not CoordinatorState.ACTIVE:
+            # Clients repeat a listing after this error, but not after NOT_COORDINATOR.
+            text = "a coordinator has moved to another broker during the listing"
+            raise KafkaError(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, text)
+
+
+def answer_listing(
+    services: BaseServices,
+    queue: ResponseQueue,
+    context: RequestContext,
+    request: wire.Request[R],
+    rows: Callable[[], Rows[M]],
+    respond: Callable[[list[M]], R],
+) -> Answer[R]:
+    """Return the response at once if one step is enough, and otherwise as a pending response.
+
+    `respond` builds the response from the rows, which must be its last field. A long listing
+    starts again when it is its turn, so that it holds no memory while it waits.
+    """
+    first = list(islice(rows(), IDS_PER_STEP + 1))
+    if len(first) <= IDS_PER_STEP:
+        return respond([row for row in first if row is not None])
+    question = context.api_version, services.access.authorizer.scope(context), repr(request)
+    steps = _steps(context.api_version, respond([]), rows())
+    pending: CancellablePending[Any] = queue.add(services.reactor, question, steps)
+    return pending
+
+
+def _steps(version: int, empty: wire.Response, rows: Rows[M]) -> Steps:
+    count, parts = 0, []
+    try:
+        for some in slices(rows, IDS_PER_STEP):
+            encoded = [wire.encode_data(row, version) for row in some if row is not None]
+            count += len(encoded)
+            parts.append(b"".join(encoded))
+            yield
+    except KafkaError as error:
+        refuse: Callable[..., wire.Response] = type(empty)
+        return encode_body(version, refuse(error_code=error.code.value))
+    return _with_rows(version, empty, count, parts)
+
+
+def _with_rows(version: int, empty: wire.Response, count: int, parts: list[bytes]) -> EncodedBody:
+    """Encode the response `empty`, with `count` encoded rows in place of the empty array at its
+    end.
+
+    That array is an int32 of zero. In flexible versions (KIP-482) it is a varint of one byte, and
+    one more byte follows for the empty list of tagged fields.
+    """
+    body = encode_body(version, empty)
+    if version < empty.SCHEMA.flexible:
+        return body._replace(tail=b"".join([body.tail[:-4], count.to_bytes(4, "big"), *parts]))
+    head = bytearray(body.tail[:-2])
+    write_uvarint(head, count + 1)
+    return body._replace(tail=b"".join([head, *parts, body.tail[-1:]]))
