@@ -24,7 +24,9 @@ def configure(form: str, stream: str = "stdout") -> None:
     or stderr.
 
     This also makes all threads share one malloc arena. That must happen before any thread starts,
-    and every server calls this function first, which may start a thread to write the log.
+    and every server calls this function first, which may start a thread to write the log. Call it
+    before importing modules that log, or they import structlog with libraries that it does not
+    need.
     """
     structlog = _import_structlog()
     from partitions.loggers import LOGGERS

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 
 import click
 
+from cli import logs
 from cli.commands.listening import listener_options
 from cli.input.addresses import AddressText
 from cli.servers.web.listener import WebListener
@@ -68,9 +69,9 @@ def console(
             "--base-path may only have letters, digits and ._~- between slashes, such as /kafka"
         )
     extras.require("The console", "console", extras.CONSOLE)
+    logs.configure("text", "stderr")
     import trio
 
-    from cli import logs
     from cli.dev.remote_control import RemoteControl
     from cli.servers.console import app, guards, metrics
     from cli.servers.console.site import Site
@@ -82,7 +83,6 @@ def console(
     logins = Logins(target)
     if dev_fd is None:
         running.run(lambda: _greet(logins))
-    logs.configure("text", "stderr")
     notices.send_to(note, waits=False)
     read = metrics.reader(logins.tls.tls)
     plotted = metrics.Metrics(logins.anonymous.network, read, admin_ports)

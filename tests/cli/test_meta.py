@@ -48,6 +48,12 @@ def served(directory: Path, address: str, *options: str) -> Iterator[subprocess.
             member.kill()
 
 
+def test_a_command_that_prints_no_table_starts_without_rich(address: str) -> None:
+    script = "import sys; from cli.main import main; print(main(), 'rich' in sys.modules)"
+    command = [sys.executable, "-c", script, "meta", "del", "no-such-key", "-a", address]
+    assert subprocess.check_output(command, text=True).splitlines()[-1] == "0 False"
+
+
 class Meta:
     """The commands, asking that member."""
 

@@ -63,11 +63,11 @@ async def connected(members: StoreTarget, work: Callable[[Store], Awaitable[T]])
 
 
 async def _connected(members: StoreTarget, work: Callable[[Store], Awaitable[T]]) -> T:
+    configure("text", "stderr")
     import trio
 
     from metadata.host.client import connect
 
-    configure("text", "stderr")
     addresses, credentials = map(str, members.addresses), members.credentials.arguments()
     async with connect(*addresses, timeout=members.timeout_s, **credentials) as store:
         with trio.CancelScope() as scope:

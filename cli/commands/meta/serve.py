@@ -247,6 +247,7 @@ def serve(
     output: str,
 ) -> None:
     """Run a member until SIGTERM or Ctrl-C. It prints its address once it is ready."""
+    configure(log_format, "stderr")
     import trio
 
     from metadata.store.errors import MemberLost, NotAMember, Removed, StoreError
@@ -256,7 +257,6 @@ def serve(
 
     moved = _moved(moves)
     _check_advertised(advertise, etcd)
-    configure(log_format, "stderr")
     write_on_request()
     system.raise_descriptor_limit(DESCRIPTORS_MAX)  # half of them are for clients
     limits = StoreLimits(
