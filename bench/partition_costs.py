@@ -5,7 +5,7 @@
 
 Every partition has one record. The cluster *serves* when every broker names a running leader for
 every partition. Processor time and memory are sums over the brokers. Each cluster is measured by a
-process of its own, which runs the build in question.
+process of its own, which runs today's code in the build in question.
 """
 
 from __future__ import annotations
@@ -13,6 +13,7 @@ from __future__ import annotations
 import json
 import os
 import subprocess
+import sys
 import tempfile
 import time
 from collections.abc import Callable
@@ -30,6 +31,7 @@ from bench.large.slow_disk import evict
 from bench.rounds import Figures, medians
 from bench.table import say
 from jepsen.clients.client import Unsuitable
+from jepsen.systems.quorate_nodes import QUORATE
 
 PARTITIONS_A_TOPIC = 500
 FEW = 3
@@ -95,13 +97,16 @@ def restart(size: int, rounds: int, side: str) -> None:
     found: dict[str, list[Figures]] = {side: [], release: []}
     for _ in range(rounds):
         for name, measured in found.items():
-            measured.append(_measured(name, size, "--only-starts"))
+            measured.append(_measured(side, size, "--only-starts", of=name))
     ours, theirs = medians(found[side]), medians(found[release])
     for figure, value in ours.items():
         say(figure, **{side: value, release: theirs[figure]}, ratio=value / theirs[figure])
 
 
-def _measured(side: str, size: int, *flags: str) -> Figures:
+def _measured(side: str, size: int, *flags: str, of: str = "") -> Figures:
+    """`of` names the build that the brokers run, if that is not `side`."""
+    of = of or side
+    flags += (f"--release={of}",) if of != side else ()
     with tempfile.TemporaryDirectory(prefix="quorate-bench-") as directory:
         try:
             built = build(side, Path(directory))
@@ -110,9 +115,9 @@ def _measured(side: str, size: int, *flags: str) -> Figures:
         command = [*built.python, "bench.partition_costs", "one", directory, str(size), *flags]
         done = subprocess.run(command, env=built.environment, stdout=subprocess.PIPE, check=False)
     if done.returncode:
-        raise click.ClickException(f"{size:,} partitions were not measured with the {side} build")
+        raise click.ClickException(f"{size:,} partitions were not measured with the {of} build")
     figures: Figures = json.loads(done.stdout.splitlines()[-1])
-    say(f"{side}, {size:,} partitions", **figures, load=os.getloadavg()[0])
+    say(f"{of}, {size:,} partitions", **figures, load=os.getloadavg()[0])
     return figures
 
 
@@ -120,14 +125,19 @@ def _measured(side: str, size: int, *flags: str) -> Figures:
 @click.argument("directory", type=click.Path(path_type=Path))
 @click.argument("size", type=int)
 @click.option("--only-starts", is_flag=True)
+@click.option("--release", type=click.Choice([RELEASE, PLAIN_RELEASE]))
 @_cold_option
-def one(directory: Path, size: int, only_starts: bool, cold: bool) -> None:
+def one(directory: Path, size: int, only_starts: bool, release: str | None, cold: bool) -> None:
     """Print the figures of one cluster as JSON."""
     topics = {
         f"many-{first}": min(PARTITIONS_A_TOPIC, size - first)
         for first in range(0, size, PARTITIONS_A_TOPIC)
     }
-    with brokers.running(directory, 3) as cluster:
+    program = QUORATE
+    if release:  # Only the brokers run its packages: `bench` needs names that these lack.
+        os.environ.update(build(release, directory).environment)
+        program = (sys.executable, "-m", "cli.main")
+    with brokers.running(directory, 3, program=program) as cluster:
         until_served = partial(_until_served, cluster, topics, cold=cold)
         cluster.patience_s += PATIENCE_S_EACH * size
         for topic, partitions in topics.items():

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import json
+import subprocess
+import sys
 from contextlib import closing, nullcontext
 
 import pytest
@@ -107,6 +109,14 @@ def test_a_failure_and_a_missing_peer_are_named_and_lose_nothing_else(monkeypatc
     assert starts == ["compiled", "plain", "peer"]
     rows = json.loads((tmp_path / "rounds.json").read_text())["rows"]
     assert len(rows["second"]["compiled"]["rounds"]) == 3
+
+
+def test_the_modules_that_run_with_the_last_release_need_nothing_newer(monkeypatch, tmp_path):
+    monkeypatch.setattr(builds, "CACHE", tmp_path)
+    environment = builds.build(builds.PLAIN_RELEASE, tmp_path).environment
+    program = "import bench.goals.simulating, bench.store.member, metadata as m; print(m.__file__)"
+    printed = subprocess.check_output([sys.executable, "-c", program], env=environment, text=True)
+    assert printed.startswith(str(tmp_path))
 
 
 def test_a_commit_without_a_compiler_is_not_told_which_build_to_run(monkeypatch, tmp_path):

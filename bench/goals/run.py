@@ -141,10 +141,10 @@ class Run:
         rows = [ROWS["requests"], *(ROWS[name] for name in self._names if ROWS[name].peer == KAFKA)]
         end = time.monotonic() + self._options.warm_up_s
         for row in cycle(rows):
-            if (left_s := end - time.monotonic()) <= 0:
+            if time.monotonic() >= end:
                 return
             each_s = min(self._options.warm_up_s / 30, JVM_LOAD_S_MAX)
-            seconds = min(left_s, 3 * each_s if row.measure is brokers.requests else each_s)
+            seconds = 3 * each_s if row.measure is brokers.requests else each_s
             found = self._round(row.measure, key, KAFKA, seconds, waits=False)
             self._tell(f"warming up {KAFKA}", row, found)
 

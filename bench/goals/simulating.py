@@ -10,11 +10,13 @@ import json
 import sys
 import time
 
-from jepsen.simulated import SimulationPlan, simulate
+from jepsen import simulated
 
 SEED = 5000
 RUNS = (("queue", "leader"), ("subscribe", "groups"), ("txn", "transactions"))
 """Workloads and scenarios."""
+_PLAN = vars(simulated).get("Plan") or simulated.SimulationPlan
+"""Up to release 0.4.0, the class is called `Plan`."""
 
 
 def measure() -> dict[str, float]:
@@ -22,7 +24,7 @@ def measure() -> dict[str, float]:
     gc.collect()
     begin, simulated_us = time.process_time(), 0
     for workload, scenario in RUNS:
-        outcome = simulate(SimulationPlan(workload, scenario, SEED))
+        outcome = simulated.simulate(_PLAN(workload, scenario, SEED))
         if not outcome.verdict.valid:
             raise SystemExit(f"this simulation fails: {outcome.plan.command()}")
         simulated_us += outcome.simulated_us

@@ -14,6 +14,7 @@ from bench.cluster import metrics_at, topic_on
 from bench.frames import Connection, metadata
 from bench.large.report import Pause
 from jepsen.systems.quorate import Quorate
+from jepsen.systems.quorate_nodes import QUORATE
 from partitions import wire
 from partitions.client import ClientError
 from raftlog import free_ports
@@ -126,11 +127,15 @@ class Brokers(Quorate):
 
 @contextmanager
 def running(
-    directory: Path, count: int, settings: Mapping[str, str | int] = MappingProxyType({})
+    directory: Path,
+    count: int,
+    settings: Mapping[str, str | int] = MappingProxyType({}),
+    program: Sequence[str] = QUORATE,
 ) -> Iterator[Brokers]:
     """A new cluster that serves. It is killed at the end."""
     directory.mkdir(exist_ok=True)
     brokers = Brokers(directory, count, settings)
+    brokers.program = program
     try:
         brokers.begin()
         brokers.wait_for(

@@ -1,6 +1,8 @@
 """A member of a store that is asked, by lines of its standard input, to measure itself.
 
 Each line is a JSON list, a name of `MEASURES` and its arguments; each answer a line of JSON.
+It also runs with the packages of the last release, so it imports only their public interface, and
+no other module of `bench`.
 """
 
 from __future__ import annotations
@@ -15,7 +17,6 @@ from collections.abc import Awaitable, Callable
 import trio
 
 import metadata
-from bench.cluster import pss_mib
 
 VALUE = b"x" * 100
 KEYS_A_TXN = 100
@@ -76,7 +77,7 @@ async def fill(store: metadata.Store, keys: int, passes: int) -> dict[str, float
                 puts = [metadata.put(f"filled-{number:07}", VALUE) for number in names]
                 await store.txn([], puts)
         done = True
-    return {"longest_pause_ms": 1000 * longest, "pss_mib": pss_mib(os.getpid())}
+    return {"longest_pause_ms": 1000 * longest}
 
 
 async def watchers(store: metadata.Store, count: int) -> dict[str, float]:

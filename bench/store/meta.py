@@ -18,6 +18,7 @@ from pathlib import Path
 from statistics import median
 from typing import Any
 
+from bench.cluster import pss_mib
 from bench.table import say
 from jepsen.systems.etcd import program
 from raftlog import free_ports
@@ -153,5 +154,6 @@ def bench_meta() -> None:
         what = f"{WATCHERS:,} watchers over etcd's API, last_told_ms"
         say(what, store_as_etcd=ours, etcd=theirs)
         with members(Path(name, "filled")) as store:
-            say(f"{KEYS:,} keys, {PASSES} x", **store.ask("fill", KEYS, PASSES))
+            filled = store.ask("fill", KEYS, PASSES)
+            say(f"{KEYS:,} keys, {PASSES} x", **filled, pss_mib=pss_mib(store.pids[0]))
             say(f"{WATCHERS:,} watchers of a key", **store.ask("watchers", WATCHERS))

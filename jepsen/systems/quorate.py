@@ -25,7 +25,7 @@ from jepsen.options import Option
 from jepsen.systems.brokers import BrokerSystem
 from jepsen.systems.kafka_clients import KafkaClients
 from jepsen.systems.processes import READY_S
-from jepsen.systems.quorate_nodes import QUORATE, QuorateNodes
+from jepsen.systems.quorate_nodes import QuorateNodes
 from jepsen.workloads import share
 from partitions.client.cluster import describe_quorum
 from raftlog.metrics.parsing import families
@@ -108,7 +108,7 @@ class Quorate(QuorateNodes, BrokerSystem):
         for node in nodes:
             self._configure(node)
             where = ["--config", str(self._config(node)), "--cluster-id", self._cluster]
-            command = [*QUORATE, "storage", "format", *where, *voters]
+            command = [*self.program, "storage", "format", *where, *voters]
             formatting.append(
                 subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE)
             )
@@ -189,7 +189,8 @@ class Quorate(QuorateNodes, BrokerSystem):
         # Without the user's credentials.
         alone = ("--profile=none", f"--client-config={os.devnull}")
         with (self.directory / "status.json").open("wb") as status:
-            subprocess.run([*QUORATE, *asked, *alone], stdout=status, timeout=READY_S, check=False)
+            command = [*self.program, *asked, *alone]
+            subprocess.run(command, stdout=status, timeout=READY_S, check=False)
 
     def settings(self, node: int) -> dict[str, str | int]:
         others = [self.for_peers(each) for each in self.nodes if each != node]

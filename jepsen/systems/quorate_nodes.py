@@ -17,6 +17,8 @@ class QuorateNodes(Processes):
     no_disk_faults = ""
     mutants: Sequence[str] = ()
     """Names of deliberate bugs to start the nodes with."""
+    program: Sequence[str] = QUORATE
+    """The command line that runs `quorate` without deliberate bugs."""
 
     def quorate(self, node: int, *arguments: str) -> list[str]:
         """Return the command line that runs `quorate` with these arguments on a node. If the test
@@ -24,5 +26,5 @@ class QuorateNodes(Processes):
         which installs them."""
         broken = [*self.disks.arguments(node), *self.mutants]
         if not broken:
-            return [*QUORATE, *arguments]
+            return [*self.program, *arguments]
         return launcher.command("jepsen.mutants", *broken, "--", *arguments)
