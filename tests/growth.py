@@ -10,13 +10,18 @@ from timeit import repeat
 PARTS = 100
 
 
-def lines_run(work) -> int:
+def lines_run(work, folder: str = "") -> int:
     """The lines of Python that `work()` runs. Unlike a count of calls, it has every iteration of a
-    loop or a comprehension. It lacks what one call does in C, such as the copy of a dictionary."""
+    loop or a comprehension. It lacks what one call does in C, such as the copy of a dictionary.
+
+    With `folder`, only files count whose path contains it.
+    """
     count = 0
 
     def counted(frame, event, argument):
         nonlocal count
+        if event == "call" and folder not in frame.f_code.co_filename:
+            return None
         count += event == "line"
         return counted
 

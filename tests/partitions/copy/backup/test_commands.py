@@ -11,7 +11,7 @@ from bench.backup_history import generate
 from metadata.cluster import scram_credentials
 from metadata.input.dates import iso
 from partitions.client import ClientError, TopicPartition, imports, offsets, topics, users
-from partitions.copy.backup import history, layout, pruning, verification
+from partitions.copy.backup import history, layout, pruning, source, verification
 from partitions.copy.backup.plan import RestoreSelection
 from partitions.copy.backup.restore import BackupRestore, RestoreOptions
 from partitions.copy.cluster import describing
@@ -22,6 +22,7 @@ from partitions.object_stores.seam import ObjectMissing, ObjectStoreDenied
 from partitions.records import imported
 from partitions.testing.logs import quiet_logs
 from partitions.testing.object_store import Fate
+from tests.growth import lines_run
 from tests.partitions.copy.kit import SECOND_US, Site, secret, values
 
 DAY_MS = 86_400_000
@@ -458,16 +459,23 @@ async def test_a_late_request_of_the_interrupted_restore_is_no_fault(site):
     assert second.differences == [] and await site.write("t", b"3", client=site.new) == 3
 
 
+async def long_history(site, tmp_path, cycles):
+    """Replace the backup by one with a cycle for each record of a new topic; return its name."""
+    site.bucket.objects = {}
+    await site.topic(name := f"t{cycles}")
+    await site.write(name, *[b"old"] * cycles)
+    writer = site.process().backup(topics=[name])
+    await writer.cycle()
+    generate(root := tmp_path / name, writer.target.cycles.point)
+    site.bucket.objects = {str(f.relative_to(root)): f.read_bytes() for f in root.rglob("*.*")}
+    return name
+
+
 @simulated
 async def test_a_cycle_and_the_newest_point_cost_the_same_after_a_long_history(site, tmp_path):
     site.bucket.page_objects, costs = 10, []
     for cycles in (35, 335):
-        await site.topic(name := f"t{cycles}")
-        await site.write(name, *[b"old"] * cycles)
-        writer = site.process().backup(topics=[name])
-        await writer.cycle()
-        generate(root := tmp_path / name, writer.target.cycles.point)
-        site.bucket.objects = {str(f.relative_to(root)): f.read_bytes() for f in root.rglob("*.*")}
+        name = await long_history(site, tmp_path, cycles)
         await site.write(name, b"new")
         site.bucket.requests.clear()
         assert 0 < (await site.backup(topics=[name])).bytes < 100
@@ -475,6 +483,26 @@ async def test_a_cycle_and_the_newest_point_cost_the_same_after_a_long_history(s
         assert [*newest] == site.keys(layout.POINTS)[-1:]
         costs.append(site.bucket.requests.total())
     assert costs[0] == costs[1]
+
+
+def test_a_restore_and_a_prune_grow_no_faster_than_the_history(site, tmp_path, monkeypatch):
+    site.bucket.page_objects = 10
+    monkeypatch.setattr(source, "SEGMENTS_MAX", 10)
+
+    def lines_of(work):
+        return lines_run(lambda: site.run(work), "/partitions/copy/")
+
+    def costs(cycles):
+        name = site.run(long_history(site, tmp_path, cycles))
+        restore = lines_of(site.restore(topics={name: None}))
+        assert len(site.run(values(site.new, name))) == cycles
+        prune = lines_of(pruning.prune(site.process().repository, before_ms=None, keep=cycles // 2))
+        assert len(site.keys(layout.POINTS)) == cycles // 2
+        return restore, prune
+
+    # Differences leave out the fixed costs, which would hide a small quadratic term.
+    for short, medium, long in zip(costs(100), costs(200), costs(1000), strict=True):
+        assert 0 < (long - medium) / 800 <= 1.1 * (medium - short) / 100
 
 
 @simulated
