@@ -101,6 +101,7 @@ def forget_what_retention_has_freed(patch: Patch) -> None:
     target = retention.retention_target
 
     def greedy(segments: Any, config: Any, start: int, now_ms: int, end: int, **how: Any) -> Any:
+        segments = list(segments)
         excess = sum(segment.size for segment in segments) - config.retention_bytes
         found = target(segments, config, start, now_ms, end, **how)
         for segment in segments if config.retention_bytes >= 0 else ():

@@ -92,19 +92,19 @@ class TimeKeeper:
         if not self._manager.is_steady(replica):
             return None
         saves = self._manager.has_leader_clock and not self._manager.disk_nearly_full
-        files, compacted = replica.log.batch_files(), replica.log.compacted
+        compacted, retention_ms = replica.log.compacted, replica.log.config.retention_ms
         saves = saves and not compacted.hides_times
-        has_saved = any(isinstance(file, Segment) and file.times_saved for file in files)
-        retention_ms = replica.log.config.retention_ms
-        for file in files:
-            if isinstance(file, Segment):
-                is_worth_saving = saves and (file.size or compacted.files)
-                if file.unchecked_bytes or (is_worth_saving and not file.times_saved):
+        if compacted.files:
+            has_saved = any(segment.times_saved for segment in replica.log.segments)
+            now_ms = self._reactor.wall_ms()
+            for file in compacted.files:
+                is_old = 0 <= retention_ms < now_ms - file.max_timestamp
+                if file.unchecked_bytes and (is_old or not has_saved):
                     return file
-            elif file.unchecked_bytes:
-                is_old = 0 <= retention_ms < self._reactor.wall_ms() - file.max_timestamp
-                if is_old or not has_saved:
-                    return file
+        for segment in replica.log.unverified_segments():
+            is_worth_saving = saves and (segment.size or compacted.files)
+            if segment.unchecked_bytes or (is_worth_saving and not segment.times_saved):
+                return segment
         return None
 
     def _next(self) -> None:

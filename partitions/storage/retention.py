@@ -7,7 +7,7 @@ offset.
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Iterable, Sequence
 
 from partitions.storage.config import LogConfig
 from partitions.storage.remote.tier import Tier
@@ -15,14 +15,15 @@ from partitions.storage.segment import BatchFile
 
 
 def retention_target(
-    segments: Sequence[BatchFile],
+    segments: Iterable[BatchFile],
     config: LogConfig,
     log_start: int,
     now_ms: int,
     high_watermark: int,
     *,
+    size_bytes: int,
     by_last_write: bool = False,
-    beside: Mapping[BatchFile, int] | None = None,
+    beside: Callable[[BatchFile], int] = lambda file: 0,
 ) -> int | None:
     """Return the log start offset that retention calls for, or None if it does not change.
 
@@ -31,19 +32,17 @@ def retention_target(
     three segments of 100 bytes, a limit of 150 removes one.
 
     With `by_last_write`, a file is also too old if its last write is, whatever its timestamps are.
-    The bytes that `beside` has for a segment count as its own.
+    The bytes that `beside` returns for a segment count as its own. `size_bytes` is the size of all
+    segments, with those bytes, so that none after the first that stays has to be looked at.
     """
-    beside = beside or {}
-    excess = (
-        sum(segment.size for segment in segments) + sum(beside.values()) - config.retention_bytes
-    )
+    excess = size_bytes - config.retention_bytes
     target = log_start
     for segment in segments:
         if segment.end_offset > high_watermark:
             break
         if not segment.size:
             continue  # It is a new segment, or a compacted file without batches.
-        size = segment.size + beside.get(segment, 0)
+        size = segment.size + beside(segment)
         too_much = config.retention_bytes >= 0 and excess >= size
         if not too_much and not _too_old(segment, config, now_ms, by_last_write):
             break
@@ -54,7 +53,7 @@ def retention_target(
 
 def tiered_retention_target(
     tier: Tier,
-    segments: Sequence[BatchFile],
+    local: Sequence[BatchFile],
     config: LogConfig,
     log_start: int,
     now_ms: int,
@@ -62,10 +61,10 @@ def tiered_retention_target(
 ) -> int | None:
     """Return the log start offset that retention calls for in a tiered log, or None for no change.
 
-    Records that are both local and remote count once. A local file that is only partly uploaded is
-    not counted, so that never too much is removed.
+    `local` are the files that are not completely uploaded. So records that are both local and
+    remote count once. A file that is partly uploaded is not counted, so that never too much is
+    removed.
     """
-    local = [each for each in segments if each.end_offset > tier.end]
     size = tier.segments.size_bytes + sum([each.size for each in local if each.base >= tier.end])
     excess = size - config.retention_bytes if config.retention_bytes >= 0 else -1
     oldest_ms = now_ms - config.retention_ms if config.retention_ms >= 0 else -(1 << 63)
@@ -77,7 +76,9 @@ def tiered_retention_target(
             if excess < segment.size and segment.latest_ms >= oldest_ms:
                 return segment.base if segment.base > log_start else None
             excess -= segment.size
-    target = retention_target(local, config, tier.end, now_ms, high_watermark) or tier.end
+    size = sum([each.size for each in local])
+    found = retention_target(local, config, tier.end, now_ms, high_watermark, size_bytes=size)
+    target = found or tier.end
     return target if target > log_start else None
 
 

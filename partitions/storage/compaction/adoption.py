@@ -27,32 +27,62 @@ class Compactable(NamedTuple):
     records that are too young to compact or that are not below the last stable offset."""
 
 
-@only_reads
-def find_compactable(
-    part: CompactedPart,
-    segments: Sequence[Segment],
-    index: int,
-    end_offset: int,
-    newest_ms: int,
-) -> Compactable:
-    """Select the files that a compaction would read now; see `PartitionLog.compactable`."""
-    dirty: list[Segment] = []
-    is_blocked = False
-    for segment in segments[:-1]:
-        if segment.last_index > index:
-            break
-        is_blocked = segment.end_offset > end_offset or segment.latest_ms() > newest_ms
-        if is_blocked:
-            break
-        dirty.append(segment)
-    return Compactable(
-        (*part.sources, *map(_source, dirty)),
-        segments[0].base,
-        part.size_bytes,
-        sum(segment.size for segment in dirty),
-        min([each.first_timestamp for each in dirty if each.first_timestamp >= 0], default=-1),
-        is_blocked,
-    )
+class _Selected(NamedTuple):
+    """The totals over some of a log's oldest segments."""
+
+    sources: tuple[CompactionSource, ...] = ()
+    size: int = 0
+    oldest_ms: int = -1
+    latest_ms: int = -1
+
+
+class DirtySegments:
+    """Selects the segments that a compaction would read. It remembers the last selection, so that a
+    periodic check only looks at the segments after it. The log needs a new one whenever it loses
+    segments."""
+
+    __slots__ = ("_selected",)
+
+    def __init__(self) -> None:
+        self._selected = _Selected()
+
+    @only_reads
+    def compactable(
+        self,
+        part: CompactedPart,
+        segments: Sequence[Segment],
+        index: int,
+        end_offset: int,
+        newest_ms: int,
+    ) -> Compactable:
+        """Select the files that a compaction would read now; see `PartitionLog.compactable`."""
+        known = self._selected
+        if known.sources:
+            last = segments[len(known.sources) - 1]
+            if last.last_index > index or last.end_offset > end_offset:
+                known = _Selected()
+        if known.latest_ms > newest_ms:
+            known = _Selected()
+        more: list[Segment] = []
+        is_blocked, latest_ms = False, known.latest_ms
+        for segment in segments[len(known.sources) : -1]:
+            if segment.last_index > index:
+                break
+            segment_ms = segment.latest_ms()
+            is_blocked = segment.end_offset > end_offset or segment_ms > newest_ms
+            if is_blocked:
+                break
+            more.append(segment)
+            latest_ms = max(latest_ms, segment_ms)
+        firsts = [known.oldest_ms, *[each.first_timestamp for each in more]]
+        dirty = self._selected = _Selected(
+            known.sources + tuple(map(_source, more)),
+            known.size + sum([each.size for each in more]),
+            min([each for each in firsts if each >= 0], default=-1),
+            latest_ms,
+        )
+        sources, base = part.sources + dirty.sources, segments[0].base
+        return Compactable(sources, base, part.size_bytes, dirty.size, dirty.oldest_ms, is_blocked)
 
 
 @only_reads

@@ -7,6 +7,7 @@ lists are deleted after that, or once no follower receives them any more.
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from collections.abc import Sequence
 
 from partitions.storage.compaction.files import CompactedFile
@@ -23,6 +24,8 @@ class CompactedPart:
     __slots__ = (
         "files",
         "generation",
+        "size_bytes",
+        "sources",
         "stream",
         "_cache",
         "_garbage",
@@ -35,9 +38,7 @@ class CompactedPart:
     ) -> None:
         """Track the compacted files `found` in the log's directory `path`, which must have no
         others. `generation` is the last number that was used to make their names unique."""
-        self.files = list(found)
-        """These are the compacted files in use, oldest first, without gaps between their
-        offsets."""
+        self._use(found)
         self.stream: SnapshotStream | None = None
         """This is the snapshot that followers are receiving, if any. Its files must not be
         deleted."""
@@ -53,6 +54,15 @@ class CompactedPart:
         """This is the number (`CompactionJob.generation`) of the running compaction, whose result
         alone is accepted; -1 if none is running."""
 
+    def _use(self, files: Sequence[CompactedFile]) -> None:
+        self.files = list(files)
+        """These are the compacted files in use, oldest first, without gaps between their
+        offsets."""
+        self.size_bytes = sum([each.size for each in files])
+        """This is the total size of the compacted files, without their indexes."""
+        self.sources: tuple[CompactionSource, ...] = tuple([each.source for each in files])
+        """These describe the compacted files as input for the next compaction."""
+
     @property
     def segments(self) -> tuple[CompactedSegment, ...]:
         """The descriptions of the compacted files, as the log's `log.snapshot` file lists them."""
@@ -64,20 +74,10 @@ class CompactedPart:
         return self.files[-1].end_offset if self.files else 0
 
     @property
-    def size_bytes(self) -> int:
-        """The total size of the compacted files, without their indexes."""
-        return sum(each.size for each in self.files)
-
-    @property
     def hides_times(self) -> bool:
         """Whether a compacted file has records with later timestamps than its index says. Look-ups
         by time may miss those until a compaction has rewritten the file."""
         return any(each.hides_times for each in self.files)
-
-    @property
-    def sources(self) -> tuple[CompactionSource, ...]:
-        """The compacted files, as input for the next compaction."""
-        return tuple([each.source for each in self.files])
 
     # --- changes
 
@@ -101,14 +101,16 @@ class CompactedPart:
         """Use these compacted files from now on, and mark all earlier ones for deletion."""
         self._running = -1
         self._remove(self.files)
-        self.files = [CompactedFile(self._cache, self._path, each) for each in segments]
+        self._use([CompactedFile(self._cache, self._path, each) for each in segments])
 
     def drop_below(self, offset: int) -> bool:
         """Mark the files that end at or below `offset` for deletion. Return whether there were
         any."""
-        dropped = [each for each in self.files if each.end_offset <= offset]
+        dropped = self.files[: bisect_right(self.files, offset, key=lambda each: each.end_offset)]
         self._remove(dropped)
         del self.files[: len(dropped)]
+        self.size_bytes -= sum([each.size for each in dropped])
+        self.sources = self.sources[len(dropped) :]
         return bool(dropped)
 
     def discard(self, generation: int) -> None:

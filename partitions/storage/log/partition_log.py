@@ -26,7 +26,7 @@ from partitions.records import BatchHeader, end_of, parse_header
 from partitions.records.header import plausible
 from partitions.records.scan import hides_time, latest_timestamp
 from partitions.storage import reading, retention
-from partitions.storage.compaction.adoption import Compactable, find_compactable, matches
+from partitions.storage.compaction.adoption import Compactable, DirtySegments, matches
 from partitions.storage.compaction.job import CompactedSegment, CompactionJob
 from partitions.storage.compaction.part import CompactedPart
 from partitions.storage.compaction.stream import SnapshotStream
@@ -37,6 +37,7 @@ from partitions.storage.files import FileCache
 from partitions.storage.leader_epochs import TermRun, end_of_epoch
 from partitions.storage.log.saved_states import FoundStates, Source, StatesScan, sources_of
 from partitions.storage.log.segment_producers import SegmentProducers, is_worth_saving, replay_cost
+from partitions.storage.log.segment_times import SegmentTimes
 from partitions.storage.recovery import Loaded, create_log, installed_log, load_log
 from partitions.storage.remote.reading import RemotePart
 from partitions.storage.remote.tier import NO_TIER, LocalTrim, TierControl, Uploaded
@@ -98,6 +99,7 @@ class PartitionLog:
         "_aborted",
         "_committed_index",
         "_configurations",
+        "_dirty",
         "_garbage",
         "_leaving",
         "_manifest",
@@ -109,8 +111,10 @@ class PartitionLog:
         "_sealed_bytes",
         "_segment_producers",
         "_segments",
+        "_side_bytes",
         "_tier_saved",
         "_tier_unsaved",
+        "_times",
         "_unsaved_bytes",
         "_unsaved_from",
         "_with_aborted",
@@ -171,10 +175,6 @@ class PartitionLog:
         self._unsaved_bytes = self._segments[-1].size
         """The producers' state that was last saved in `log.producers` does not cover the entries
         from index `_unsaved_from` on, which have `_unsaved_bytes` of batches."""
-        self._sealed_bytes = 0
-        self._with_aborted: list[Segment] = []
-        """This lists the sealed segments that have aborted transactions, and then the active
-        segment."""
         self._summarize()
         for segment in loaded.unsynced:
             self.sync.touch(segment.raft_path)
@@ -188,12 +188,18 @@ class PartitionLog:
         ]
 
     def _summarize(self) -> None:
-        """Recompute the log's cached totals over its segments, so that requests need not iterate
-        over all segments."""
+        """Compute the log's cached totals over its segments, so that requests and periodic checks
+        need not iterate over all of them. Rolls and trims only update these totals."""
         sealed = self._segments[:-1]
         self._sealed_bytes = sum([segment.size for segment in sealed])
         self._with_aborted = [segment for segment in sealed if segment.tables.has_aborted]
+        """This lists the sealed segments that have aborted transactions, and then the active
+        segment."""
         self._with_aborted += self._segments[-1:]
+        self._side_bytes = sum([segment.side_size for segment in self._segments])
+        """This is the size of all segments' `.raft` files."""
+        self._times = SegmentTimes(self._segments)
+        self._dirty = DirtySegments()
 
     @classmethod
     def create(
@@ -276,19 +282,23 @@ class PartitionLog:
     @only_reads
     def size_bytes(self) -> int:
         """The bytes of all batches on this disk, plus a delay topic's control entries and index."""
-        size = self._sealed_bytes + self._segments[-1].size + self.compacted.size_bytes
-        return size if self.index_bytes is None else size + sum(self._delay_index_bytes().values())
+        size = self.batch_bytes
+        return size if self.index_bytes is None else size + self._side_bytes + self.index_bytes()
+
+    @property
+    @only_reads
+    def batch_bytes(self) -> int:
+        """The bytes of all batches on this disk."""
+        return self._sealed_bytes + self._segments[-1].size + self.compacted.size_bytes
 
     @only_reads
-    def _delay_index_bytes(self) -> dict[BatchFile, int]:
-        """Return, for each segment of a delay topic, the bytes besides its batches that count
-        towards the log's size. Those are its `.raft` file, and for the last segment also the index
-        of delayed records. Other topics get an empty result."""
-        if self.index_bytes is None:
-            return {}
-        sizes: dict[BatchFile, int] = {each: each.side_size for each in self._segments}
-        sizes[self._segments[-1]] += self.index_bytes()
-        return sizes
+    def _bytes_beside(self, file: BatchFile) -> int:
+        """Return the bytes besides its batches with which a file counts towards the log's size.
+        Only a delay topic's segment has any: its `.raft` file, and for the last segment also the
+        index of delayed records."""
+        if self.index_bytes is None or not isinstance(file, Segment):
+            return 0
+        return file.side_size + (self.index_bytes() if file is self._segments[-1] else 0)
 
     @property
     @only_reads
@@ -328,6 +338,21 @@ class PartitionLog:
     def batch_files(self) -> list[BatchFile]:
         """Return the compacted files and then the segments, oldest first."""
         return [*self.compacted.files, *self._segments]
+
+    @only_reads
+    def files_after(self, offset: int) -> list[BatchFile]:
+        """Return those of `batch_files` that end after `offset`."""
+        files, segments = self.compacted.files, self._segments
+        return [
+            *files[bisect_right(files, offset, key=lambda file: file.end_offset) :],
+            *segments[bisect_right(segments, offset, key=lambda segment: segment.end_offset) :],
+        ]
+
+    @only_reads
+    def unverified_segments(self) -> Sequence[Segment]:
+        """Return the segments from the first that is active, or has not saved that its timestamps
+        are verified (`save_times`)."""
+        return self._segments[len(self._times) :]
 
     @property
     @only_reads
@@ -415,7 +440,7 @@ class PartitionLog:
         Only look-ups by time decode records. Raises KafkaError if a batch cannot be decompressed.
         """
         search = search or reading.TimeSearch()
-        files: Iterable[BatchFile] = self.batch_files()
+        files: Iterable[BatchFile] = chain(self.compacted.files, self._times.since(timestamp_ms))
         if self.log_start_offset < self.local_start_offset:
             files = chain(self._remote().files_since(search.passed, timestamp_ms), files)
         return reading.find_time(files, timestamp_ms, self.log_start_offset, search)
@@ -430,7 +455,10 @@ class PartitionLog:
         """
         end = self.end if end_offset is None else end_offset
         search = search or reading.TimeSearch()
-        files = self.batch_files()
+        # A retry keeps the range of its first attempt, although the log may have grown.
+        high = min(end, search.high) if search.low == self.log_start_offset else end
+        segments = self._times.for_latest(self.log_start_offset, high)
+        files: list[BatchFile] = [*self.compacted.files, *segments]
         if self.log_start_offset < self.local_start_offset:
             files[:0] = self._remote().latest_files()
         return reading.latest_time(files, self.log_start_offset, end, search)
@@ -509,7 +537,8 @@ class PartitionLog:
         scan, reactor = self._scan, self.files.reactor
         may_wait = reactor is None or self.files.may_wait
         if scan is None or scan.offset != offset or (may_wait and scan.result is None):
-            scan = self._scan = self._new_scan(self._segments, offset)
+            count = bisect_right(self._segments, offset, key=lambda segment: segment.base)
+            scan = self._scan = self._new_scan(self._segments[:count], offset)
         if reactor is None or may_wait:
             return scan.result or scan.run()
         return scan.get(reactor, self._position_after)
@@ -672,7 +701,9 @@ class PartitionLog:
     def _write_sidecar(self, segment: Segment, records: Sequence[Record]) -> None:
         frames = segment.frames(records)
         self.sync.write(segment.raft_path, frames, segment.side_size)
-        segment.side_size += sum(map(len, frames))
+        size = sum(map(len, frames))
+        segment.side_size += size
+        self._side_bytes += size
         segment.tables.grown(segment.side_size)
 
     def _roll(self) -> Segment:
@@ -692,6 +723,8 @@ class PartitionLog:
         new.side_size = self.sync.create(new.raft_path, new.opening())
         self._segments.append(new)
         self._sealed_bytes += old.size
+        self._side_bytes += new.side_size
+        self._times.extend()
         if not old.tables.has_aborted:
             self._with_aborted.pop()
         self._with_aborted.append(new)
@@ -714,6 +747,7 @@ class PartitionLog:
         record = Times(segment.max_timestamp, tables.fresh.points.encode_times(count))
         self._write_sidecar(segment, [record])
         segment.times_saved = True
+        self._times.extend()
         if segment is not self._segments[-1]:
             self.catalog.describe_later(segment)
 
@@ -785,13 +819,15 @@ class PartitionLog:
         there."""
         if self.is_restoring:
             return None
-        files, config, start = self.batch_files(), self.config, self.log_start_offset
+        config, start = self.config, self.log_start_offset
         if self.tier.segments:
             return retention.tiered_retention_target(
-                self.tier, files, config, start, now_ms, high_watermark
+                self.tier, self.files_after(self.tier.end), config, start, now_ms, high_watermark
             )
+        files: Iterable[BatchFile] = chain(self.compacted.files, self._segments)
+        size, beside = self.size_bytes, self._bytes_beside
         return retention.retention_target(
-            files, config, start, now_ms, high_watermark, beside=self._delay_index_bytes()
+            files, config, start, now_ms, high_watermark, size_bytes=size, beside=beside
         )
 
     def committed(self, index: int, offset: int) -> None:
@@ -859,9 +895,8 @@ class PartitionLog:
         if active.size and self._superfluous(active, applied_index) and self.sync.may_create():
             self._roll()
         dropped = 0
-        for segment in self._segments[:-1]:
-            if not self._superfluous(segment, applied_index):
-                break
+        sealed = len(self._segments) - 1
+        while dropped < sealed and self._superfluous(self._segments[dropped], applied_index):
             dropped += 1
         if dropped:
             self._drop(dropped)
@@ -882,9 +917,15 @@ class PartitionLog:
         last = self._segments[count - 1]
         position = LogPosition(last.last_index, self.term(last.last_index), last.end_offset)
         self._meta = SnapshotMeta(position, self._configuration_at(position.index))
-        self._garbage += self._segments[:count]
+        dropped = self._segments[:count]
+        self._garbage += dropped
         del self._segments[:count]
-        self._summarize()
+        self._sealed_bytes -= sum([segment.size for segment in dropped])
+        self._side_bytes -= sum([segment.side_size for segment in dropped])
+        kept = bisect_left(self._with_aborted, position.offset, key=lambda segment: segment.base)
+        del self._with_aborted[:kept]
+        self._times.dropped(count)
+        self._dirty = DirtySegments()
         self.catalog.dropped(position.offset)
         self._runs.rebase(position, min(self.log_start_offset, self.files_start))
         self._configurations = [at for at in self._configurations if at[0] > position.index]
@@ -920,7 +961,7 @@ class PartitionLog:
         """Return the files that a compaction would read now. It takes sealed segments that end at
         or before the committed entry `index` and `end_offset`, and have no timestamp after
         `newest_ms`."""
-        return find_compactable(self.compacted, self._segments, index, end_offset, newest_ms)
+        return self._dirty.compactable(self.compacted, self._segments, index, end_offset, newest_ms)
 
     @only_reads
     def aborted_between(self, low: int, high: int) -> tuple[AbortedTransaction, ...]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
+from itertools import chain
 
 from partitions.storage import reading, retention
 from partitions.storage.log.partition_log import ABORTED_PER_TURN, PartitionLog
@@ -119,7 +120,7 @@ class UploadPlanner:
         """Return the number and the bytes of the sealed files that are not completely uploaded."""
         log = self._log
         start = max(log.tier.end, log.log_start_offset)
-        sizes = [file.size for file in log.batch_files()[:-1] if file.end_offset > start]
+        sizes = [file.size for file in log.files_after(start)[:-1]]
         return len(sizes), sum(sizes)
 
     @only_reads
@@ -128,7 +129,7 @@ class UploadPlanner:
         segment, and the milliseconds since the oldest of them got its first batch."""
         log = self._log
         start = max(log.tier.end, log.log_start_offset)
-        files = [file for file in log.batch_files() if file.size and file.end_offset > start]
+        files = [file for file in log.files_after(start) if file.size]
         if not files:
             return 0, 0
         return sum([file.size for file in files]), max(0, now_ms - _arrived_ms(files[0], now_ms))
@@ -156,8 +157,10 @@ class UploadPlanner:
         config = replace(log.config, retention_ms=retention_ms, retention_bytes=retention_bytes)
         start = max(log.local_start_offset, log.tier.local_start)
         end = min(end, log.tier.end)
-        files = log.batch_files()
-        return retention.retention_target(files, config, start, now_ms, end, by_last_write=True)
+        files = chain(log.compacted.files, log.segments)
+        return retention.retention_target(
+            files, config, start, now_ms, end, size_bytes=log.batch_bytes, by_last_write=True
+        )
 
 
 def _arrived_ms(file: BatchFile, now_ms: int) -> int:

@@ -14,6 +14,7 @@ from partitions.records import (
     stamp,
 )
 from partitions.storage import FileCache, FileLimits, LogConfig, PartitionLog, reading
+from partitions.storage.log.segment_times import SegmentTimes
 from partitions.storage.states.controls import encode_trim
 from partitions.storage.states.log_states import LogStates
 from raftlog.core import encode_configuration
@@ -211,8 +212,19 @@ class Modelled:
         found = list(reading.aborted_transactions(log._segments, 0, self.last.offset))
         assert [each[:3] for each in found] == [each for each in aborted if each[2] >= floor.offset]
         assert list(reading.aborted_transactions(log._with_aborted, 0, self.last.offset)) == found
-        assert log.size_bytes == sum(file.size for file in log.batch_files())
+        self.check_totals()
         self.check_batches(entries)
+
+    def check_totals(self) -> None:
+        """What the log keeps up to date about its files is what a walk through them finds."""
+        log, files = self.log, self.log.batch_files()
+        assert log.size_bytes == sum(file.size for file in files)
+        assert log._side_bytes == sum(segment.side_size for segment in log.segments)
+        assert log._times._latest == SegmentTimes(log.segments)._latest
+        middle = files[len(files) // 2].end_offset
+        assert log.files_after(middle) == [file for file in files if file.end_offset > middle]
+        sources = log.compactable(self.last.index, self.last.offset, 2**63 - 1).sources
+        assert sources == tuple((x.log_path, x.base, x.end_offset, x.size) for x in files[:-1])
 
     def check_batches(self, entries: list[Entry]) -> None:
         """Reading from any offset gives the batches of one segment from there on."""

@@ -1,14 +1,19 @@
-"""The work of a log for one batch, read or roll does not grow with what it has gathered."""
+"""The work of a log for one batch, read, roll or check does not grow with what it has gathered."""
 
 from __future__ import annotations
 
 from functools import cache
+from types import SimpleNamespace
 
 import pytest
 
 from partitions.records import ControlType
+from partitions.replicas.times import TimeKeeper
 from partitions.storage import LogConfig
+from partitions.storage.log.uploads import UploadPlanner
 from partitions.storage.remote.segments import NO_SEGMENTS, PAGE_ROWS
+from partitions.storage.remote.tier import Tier
+from raftlog.testing.reactor import VirtualReactor
 from tests.growth import assert_flat, lines_run
 from tests.partitions.storage.kit import batch, marker
 from tests.partitions.storage.remote.tiered import rows
@@ -69,6 +74,72 @@ def test_ten_times_the_producers_segments_and_aborts_cost_the_loop_no_more(name,
         return min(lines_run(lambda: OPERATIONS[name](model)) for _ in range(3))
 
     assert_flat(count, 100)
+
+
+@cache
+def one_batch_in_each(segments):
+    """Each batch's timestamp is its offset."""
+    model = fresh(2, LogConfig(retention_ms=10**6, retention_bytes=10**9))
+    model.log.files.tables.has_catalogs = lambda: True
+    for number in range(segments):
+        model.append(model.make(timestamp=number))
+        model.log.roll()
+        if number % 50 == 49:
+            model.save()
+    return model
+
+
+def check_timestamps(log):
+    manager = SimpleNamespace(is_steady=bool, has_leader_clock=True, disk_nearly_full=False)
+    keeper = TimeKeeper(VirtualReactor(1).process("broker"), manager)
+    assert keeper._next_file(SimpleNamespace(log=log)) is None
+
+
+def trim_a_segment(log):
+    log.apply_trim(log.log_start_offset + 1)
+    log.sync_job()
+
+
+CHECKS = {
+    "size": lambda log: log.size_bytes,
+    "retention": lambda log: log.retention_target(5000, log.end),
+    "local retention": lambda log: UploadPlanner(log).local_retention_target(0, 10**6, 10**9),
+    "compaction": lambda log: log.compactable(log.last().index, log.end, 5000),
+    "timestamps": check_timestamps,
+    "look-up by time": lambda log: log.offset_for_timestamp(log.end - 3),
+    "look-up of a future time": lambda log: log.offset_for_timestamp(5000),
+    "largest timestamp": lambda log: log.max_timestamp(log.end - 1),
+    "snapshot for a follower": lambda log: log._states_at(log.segments[0].base),
+    "trim": trim_a_segment,
+}
+UPLOADS = {
+    "upload lag": lambda log: UploadPlanner(log).upload_lag(),
+    "pending uploads": lambda log: UploadPlanner(log).pending(5000),
+}
+
+
+@pytest.mark.parametrize(
+    ("kind", "name"),
+    [
+        *[("plain", name) for name in CHECKS],
+        *[("delay", name) for name in ("size", "retention")],
+        *[("tiered", name) for name in ("retention", *UPLOADS)],
+    ],
+)
+def test_ten_times_the_segments_cost_a_check_or_a_look_up_no_more(kind, name, monkeypatch):
+    def count(segments):
+        log = one_batch_in_each(segments).log
+        if kind == "delay":
+            monkeypatch.setattr(log, "index_bytes", lambda: 100)
+        if kind == "tiered":
+            monkeypatch.setattr(log, "tier", Tier(NO_SEGMENTS.extended(rows(5)), log.end - 2))
+        counts = []
+        for _ in range(2):
+            log._scan = None
+            counts.append(lines_run(lambda: (CHECKS | UPLOADS)[name](log)))
+        return counts[-1]
+
+    assert_flat(count, 100, factor=1.5)  # Binary searches take a few more steps.
 
 
 def test_new_producers_in_a_full_table_cost_no_more_if_it_is_ten_times_as_large():

@@ -47,12 +47,12 @@ def end_at_a_gap(patch: Patch) -> None:
 
 
 def compact_what_is_not_committed(patch: Patch) -> None:
-    right = adoption.find_compactable
+    right = adoption.DirtySegments.compactable
 
-    def eager(part: Any, segments: Any, index: int, end: int, newest_ms: int) -> Any:
-        return right(part, segments, 1 << 62, end, newest_ms)
+    def eager(self, part, segments, index, end, newest_ms):
+        return right(self, part, segments, 1 << 62, end, newest_ms)
 
-    patch.setattr(partition_log, "find_compactable", eager)
+    patch.setattr(adoption.DirtySegments, "compactable", eager)
 
 
 def remove_files_that_are_sent(patch: Patch) -> None:
