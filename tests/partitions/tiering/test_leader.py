@@ -26,6 +26,7 @@ from partitions.testing.copies import Violation
 from partitions.testing.network import US, address_of
 from partitions.testing.object_store import Fate
 from partitions.testing.tiering import BucketWatch, check_deleted, check_objects, stored_manifest
+from partitions.tiering import ownership
 from partitions.tiering.scheduler import AT_ONCE
 from raftlog.metrics.exposition import pieces
 from tests.partitions.ops.strict import parse
@@ -243,7 +244,9 @@ def test_an_hour_without_the_store_only_delays_the_uploads() -> None:
             assert await time_of_a_record(3 + minute) <= 2 * usual_us
             await rig.cluster.sleep(60 * US)
         # Upload, manifest, removal and scrub each wait 30 s for an answer, and pause as long.
-        assert rig.bucket.requests.total() - before <= 4 * minutes
+        # The check of the owner's token waits as long, and pauses for its own interval.
+        owner_checks = minutes * 60 * US // (30 * US + ownership.INTERVAL_US_MAX)
+        assert rig.bucket.requests.total() - before <= 4 * minutes + owner_checks
         assert (rig.leader.local_start_offset, rig.leader.uploads.upload_lag()[0]) == (2, minutes)
         assert await rig.reasons() == [
             f"broker 1: tiered storage fails for t-0, and local data is kept: {GONE}"
