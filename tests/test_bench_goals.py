@@ -61,6 +61,18 @@ def test_the_kafka_that_syncs_is_the_same_one_and_is_warmed_with_its_own_load(
     assert turns == [KAFKA] * 3 + [SYNCING_KAFKA] * 3 + [KAFKA] * 2 + [SYNCING_KAFKA] * 2
 
 
+def test_the_release_can_be_measured_without_the_kafka_that_syncs(monkeypatch, tmp_path):
+    row = ROWS["few-records"]._replace(
+        start=lambda side, directory: nullcontext(System(directory)),
+        measure=lambda turn: {"p50_us": 1},
+    )
+    monkeypatch.setitem(ROWS, "only", row)
+    options = Options((), peers=True, rounds=1, round_s=1, warm_up_s=0, syncing_kafka=False)
+    with closing(Run(["only"], options, tmp_path)) as run:
+        run.measure("only")
+    assert list(run.results["only"]) == [KAFKA, builds.RELEASE]
+
+
 def test_only_the_counted_rounds_at_a_fixed_rate_are_long(monkeypatch, tmp_path):
     lengths = []
     row = ROWS["fixed-rate"]._replace(

@@ -52,6 +52,7 @@ class Options(NamedTuple):
     steady_s: float = STEADY_S
     warm_rounds: int = JVM_ROUNDS_MAX
     others: bool = True
+    syncing_kafka: bool = True
 
 
 class Overdue(Exception):
@@ -81,7 +82,8 @@ class Run:
             self._note(f"a system has not stopped properly:\n{traceback.format_exc()}")
 
     def _keys(self, row: Row) -> dict[str, Key | None]:
-        peers = [row.peer, *(row.others if self._options.others else ())]
+        others = [it for it in row.others if it != SYNCING_KAFKA or self._options.syncing_kafka]
+        peers = [row.peer, *(others if self._options.others else ())]
         sides = [*self._options.builds, *(peers if self._options.peers else [])]
         keys: dict[str, Key | None] = {
             side: (row.start, KAFKA if side == SYNCING_KAFKA else side) for side in sides
@@ -197,6 +199,7 @@ def option(name: str, meaning: str, **more: Any) -> Callable[[Command], Command]
 @option("steady-rounds", "Trials at a fixed rate.", type=click.IntRange(1), default=3)
 @option("steady-s", "Their length.", type=click.FloatRange(0.1, 600), default=STEADY_S)
 @option("others", "Also measure a Kafka that syncs, and the last release.", type=bool, default=True)
+@option("syncing-kafka", "Without it, --others measures only the release.", type=bool, default=True)
 @option(
     "warm-rounds",
     "Kafka repeats each row until it gets no faster, at most so often.",
