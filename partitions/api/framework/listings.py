@@ -9,10 +9,10 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
 from itertools import islice
-from typing import Any, TypeAlias, TypeVar
+from typing import TypeAlias, TypeVar, cast
 
 from partitions import wire
-from partitions.api.framework.context import Answer, CancellablePending, EncodedBody, RequestContext
+from partitions.api.framework.context import Answer, EncodedBody, RequestContext
 from partitions.api.framework.response_queue import ResponseQueue, Steps, encode_body
 from partitions.api.framework.services import BaseServices
 from partitions.coordinators.runtime.coordinator import CoordinatorState, PartitionCoordinator
@@ -61,8 +61,8 @@ def answer_listing(
         return respond([row for row in first if row is not None])
     question = context.api_version, services.access.authorizer.scope(context), repr(request)
     steps = _steps(context.api_version, respond([]), rows())
-    pending: CancellablePending[Any] = queue.add(services.reactor, question, steps)
-    return pending
+    # The session takes an encoded body wherever it takes a response.
+    return cast("Answer[R]", queue.add(services.reactor, question, steps))
 
 
 def _steps(version: int, empty: wire.Response, rows: Rows[M]) -> Steps:
