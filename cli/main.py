@@ -34,9 +34,6 @@ if TYPE_CHECKING:
 
 VARIABLE = "_QUORATE_COMPLETE"
 """The scripts of `quorate completion` set this environment variable to request completions."""
-YOUNG_OBJECTS = 20_000
-"""Python's garbage collector runs after this many new objects, as in a broker. With its default, it
-would scan the modules again and again while a command imports them."""
 
 
 class Entry(NamedTuple):
@@ -235,7 +232,6 @@ def cli() -> None:
 
 def run_process() -> int:
     """Run the command line of this process, which must exit next, and return its exit code."""
-    gc.set_threshold(YOUNG_OBJECTS)
     code = main()
     if "jepsen" not in sys.modules:  # It runs users' modules, which may have files left to flush.
         gc.collect()  # This closes any client that is only left in a cycle.
