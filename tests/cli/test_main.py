@@ -149,14 +149,15 @@ def test_a_broker_starts_without_the_store_and_the_forced_recoveries() -> None:
     assert subprocess.check_output([sys.executable, "-c", script], text=True).split() == []
 
 
-def test_a_process_collects_its_garbage_once_and_leaves_its_modules_to_the_exit() -> None:
+def test_a_process_collects_its_garbage_as_usual_and_leaves_its_modules_to_the_exit() -> None:
     script = (
         "import gc; from cli.main import run_process; generations = [];"
         "gc.callbacks.append(lambda phase, about: generations.append(about['generation']));"
-        "run_process(); print(generations[::2], len(gc.get_objects()) < 100)"
+        "usual = gc.get_threshold(); run_process();"
+        "print(gc.get_threshold() == usual, generations[-1], len(gc.get_objects()) < 100)"
     )
     command = [sys.executable, "-c", script, "--help"]
-    assert subprocess.check_output(command, text=True).splitlines()[-1] == "[2] True"
+    assert subprocess.check_output(command, text=True).splitlines()[-1] == "True 2 True"
 
 
 def test_version(quorate: Runner) -> None:
