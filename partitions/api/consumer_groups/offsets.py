@@ -176,7 +176,7 @@ class _GroupFetch(NamedTuple):
         """Write the consumer group's committed offsets into its part of the OffsetFetch response:
         those of the requested partitions, or all of them if the request names no topics."""
         group_id, result = self.asked.group_id, self.result
-        offsets = coordinator.offsets(group_id)
+        offsets = coordinator.offsets_to_fetch(group_id)
 
         def parts(make: type[P], topic: _Topic) -> list[P]:
             found = []

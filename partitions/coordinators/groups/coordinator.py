@@ -8,6 +8,7 @@ group, which is created on demand.
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from functools import partial
 from itertools import chain
 
 import structlog
@@ -21,6 +22,7 @@ from partitions.coordinators.groups.kinds import Assigned, Classic, CoordinatedG
 from partitions.coordinators.groups.offsets import (
     CommittedGroup,
     CommittedGroups,
+    NameAndId,
     OffsetCommitter,
     TopicPartition,
     expired,
@@ -54,11 +56,11 @@ PAUSED_US = 500_000
 broker then reads the requests that arrived meanwhile before it expires sessions, so that timely
 heartbeats still count."""
 SLICE_GROUPS = 50
-"""The coordinator loads this many groups, or checks this many for expired offsets, before it lets
-other work run on the event loop."""
+"""The coordinator loads this many groups, or searches this many for offsets to delete, before it
+lets other work run on the event loop."""
 SLICE_OFFSETS = 1000
-"""The check for expired offsets lets other work run on the event loop after it has examined about
-this many offsets."""
+"""A search for offsets that have expired, or whose topic is deleted, lets other work run on the
+event loop after it has examined about this many offsets."""
 LARGE_BYTES = 64 * 1024
 LIVE_BYTES_MAX = 64 * 1024 * 1024
 """When the current records (the latest value of each key) in one partition of `__consumer_offsets`
@@ -120,6 +122,8 @@ class GroupCoordinator(PartitionCoordinator):
         """These are the ids of groups that have lost their last committed offset, because a client
         deleted the offset or its topic. The groups still count as existing until the next periodic
         `expire`, so that a DeleteGroups request for them succeeds."""
+        self._deleted_topics: set[NameAndId] = set()
+        """These topics are deleted, and the deletion of their offsets is still going on."""
         self._timers = Deadlines[CoordinatedGroup](
             reactor, lambda group, us: group.tick(us), PAUSED_US
         )
@@ -366,6 +370,15 @@ class GroupCoordinator(PartitionCoordinator):
         committed = self._committed.groups.get(group_id)
         return {} if committed is None else committed.offsets
 
+    @only_reads
+    def offsets_to_fetch(self, group_id: str) -> Mapping[TopicPartition, CommittedOffset]:
+        """Return a group's committed offsets, without those in deleted topics that still wait for
+        their tombstones. A consumer of a new topic with the same name would start at them."""
+        offsets, deleted = self.offsets(group_id), self._deleted_topics
+        if not deleted:
+            return offsets
+        return {key: x for key, x in offsets.items() if (key[0], x.topic_id) not in deleted}
+
     def delete_offsets(self, group_id: str, partitions: list[TopicPartition], done: Done) -> None:
         """Delete committed offsets; `done` is called later."""
 
@@ -378,10 +391,15 @@ class GroupCoordinator(PartitionCoordinator):
         self._remove(keys, settled, late=[k for k in keys if self._appender.is_pending(k)])
 
     def _remove(
-        self, keys: Iterable[OffsetKey], done: Done, *, late: Iterable[OffsetKey] = ()
+        self,
+        keys: Iterable[OffsetKey],
+        done: Done,
+        *,
+        late: Iterable[OffsetKey] = (),
+        more: Iterable[list[OffsetKey]] = (),
     ) -> None:
         offset_deletion.OffsetDeletion(self._reactor, self._committed, self._appender).start(
-            keys, done, late=late
+            keys, done, late=late, more=more
         )
 
     # --- whole groups
@@ -424,14 +442,26 @@ class GroupCoordinator(PartitionCoordinator):
         self._forget(offset_deletion.among(deleted, by_name=self.knows_topics))
 
     def _forget(self, gone: offset_deletion.Gone) -> None:
-        if self.state is CoordinatorState.ACTIVE:
-            keys = sorted(self._committed.offsets_in(gone))
-            late = offset_deletion.offsets_in(self._appender.unsettled(), gone)
-            if keys or late:
-                self._emptied.update(dict.fromkeys([key.group for key in keys]))
-                self._remove(keys, self._forgotten, late=late)
+        """Delete the offsets of the topics that are `gone` now. That may take many appends, and
+        clients may commit in a new topic of the same name meanwhile. Those offsets stay, because
+        every new commit has its topic's id."""
+        if self.state is not CoordinatorState.ACTIVE:
+            return
+        topics = {topic: None for topic in self._committed.topics() if gone(*topic)}
+        late = offset_deletion.offsets_in(self._appender.unsettled(), gone)
+        if topics or late:
+            self._deleted_topics.update(topics.keys())
+            keys = self._offsets_in(topics)
+            self._remove(next(keys, []), partial(self._forgotten, topics), late=late, more=keys)
 
-    def _forgotten(self, error: ErrorCode) -> None:
+    def _offsets_in(self, topics: Collection[NameAndId]) -> Iterator[list[OffsetKey]]:
+        """Yield the offsets to delete in slices, and let their groups exist without them."""
+        for keys in self._committed.offsets_in(topics, SLICE_GROUPS, SLICE_OFFSETS):
+            self._emptied.update(dict.fromkeys([key.group for key in keys]))
+            yield sorted(keys)
+
+    def _forgotten(self, topics: Iterable[NameAndId], error: ErrorCode) -> None:
+        self._deleted_topics.difference_update(topics)
         if error not in (ErrorCode.NONE, ErrorCode.NOT_COORDINATOR):
             log.warning(
                 "cannot delete the offsets of deleted topics before they expire", reason=error.name

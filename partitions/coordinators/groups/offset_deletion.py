@@ -7,7 +7,7 @@ has not changed since the deletion began.
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 
 from partitions.coordinators.groups.offsets import CommittedGroups
 from partitions.coordinators.groups.records import CommittedOffset, Key, OffsetKey, size_of
@@ -39,26 +39,43 @@ class OffsetDeletion:
         self._left: deque[tuple[OffsetKey, object]] = deque()
         """These committed offsets remain to be deleted. Each key is paired with its value when the
         deletion began, so that an offset that a client has committed again since then is kept."""
+        self._more: Iterator[list[OffsetKey]]
         self._done: Done
 
     def start(
-        self, keys: Iterable[OffsetKey], done: Done, *, late: Iterable[OffsetKey] = ()
+        self,
+        keys: Iterable[OffsetKey],
+        done: Done,
+        *,
+        late: Iterable[OffsetKey] = (),
+        more: Iterable[list[OffsetKey]] = (),
     ) -> None:
         """Delete the committed offsets that `keys` name, and call `done` once, after this call has
         returned. An offset that a client commits again meanwhile is kept.
 
         `late` names offsets whose commit is still in flight. They are deleted whatever their new
         values are, because their tombstones follow those commits in the log.
+
+        `more` has further slices of keys, for callers that cannot find all of them in one step of
+        the event loop. The deletion of a slice begins when that of the one before is committed.
         """
-        self._done = done
+        self._done, self._more = done, iter(more)
         changes = [StateChange(key, None) for key in late]
         apart = {change.key for change in changes}
-        self._left.extend([(k, self._committed.value(k)) for k in keys if k not in apart])
+        self._queue([key for key in keys if key not in apart])
         changes += self._some(APPEND_BYTES - sum(map(size_of, changes)))
         self._appender.submit(changes, self._written)
 
+    def _queue(self, keys: list[OffsetKey]) -> None:
+        self._left.extend([(key, self._committed.value(key)) for key in keys])
+
     def _written(self, error: ErrorCode) -> None:
-        if error is ErrorCode.NONE and self._left:
+        if error is not ErrorCode.NONE:
+            self._done(error)
+        elif self._left:
+            self._step()
+        elif (keys := next(self._more, None)) is not None:
+            self._queue(keys)
             self._step()
         else:
             self._done(error)

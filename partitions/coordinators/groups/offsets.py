@@ -8,7 +8,7 @@ would have with only the latest value of each key.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from itertools import chain, islice
 from typing import NamedTuple
 
@@ -23,6 +23,8 @@ from partitions.coordinators.groups.records import (
 from partitions.coordinators.runtime.state import StateChange
 
 TopicPartition = tuple[str, int]
+NameAndId = tuple[str, bytes]
+"""This identifies the topic of a committed offset. The id is empty if the record has none."""
 EXPIRED_MAX = 10_000
 """One expiry check deletes at most this many offsets of a group, which limits the pending
 tombstones."""
@@ -64,9 +66,8 @@ class CommittedGroups:
     def __init__(self) -> None:
         self.groups: dict[str, CommittedGroup] = {}
         self.live_bytes = 0
-        self._by_topic: dict[tuple[str, bytes], dict[str, int]] = {}
-        """For each (topic name, topic id), this counts the offsets that each group has committed in
-        the topic."""
+        self._by_topic: dict[NameAndId, dict[str, int]] = {}
+        """For each topic, this counts the offsets that each group has committed in it."""
 
     def apply(self, change: StateChange) -> None:
         """Update the groups' offsets or membership from one record of `__consumer_offsets`, which
@@ -144,20 +145,35 @@ class CommittedGroups:
             for topic, partition in committed.offsets:
                 yield OffsetKey(group, topic, partition)
 
-    def offsets_in(self, gone: Callable[[str, bytes], bool]) -> list[OffsetKey]:
-        """Return the keys of all committed offsets whose topic is deleted according to
-        `gone(name, id)`.
+    def topics(self) -> Iterable[NameAndId]:
+        """Return the topics in which any group has a committed offset."""
+        return self._by_topic.keys()
 
-        There may be several 100,000 offsets, so `gone` is called once per topic, and only the
-        groups of deleted topics are read.
+    def offsets_in(
+        self, topics: Collection[NameAndId], groups_max: int, offsets_max: int
+    ) -> Iterator[list[OffsetKey]]:
+        """Yield the keys of all committed offsets in `topics`, in slices, since there may be
+        several 100,000. Each slice is the result of reading `groups_max` groups, or about
+        `offsets_max` of their offsets, as they are at that time.
+
+        Only those groups are read that have offsets in these topics when the first slice is taken.
         """
-        deleted = {topic: groups for topic, groups in self._by_topic.items() if gone(*topic)}
-        return [
-            OffsetKey(group, topic, partition)
-            for group in dict.fromkeys(chain.from_iterable(deleted.values()))
-            for (topic, partition), value in self.groups[group].offsets.items()
-            if (topic, value.topic_id) in deleted
-        ]
+        keys: list[OffsetKey] = []
+        groups = offsets = 0
+        for group in dict.fromkeys(chain.from_iterable(self._by_topic[each] for each in topics)):
+            if groups >= groups_max or offsets >= offsets_max:
+                yield keys
+                keys, groups, offsets = [], 0, 0
+            groups += 1
+            if (committed := self.groups.get(group)) is not None:
+                offsets += len(committed.offsets)
+                keys += [
+                    OffsetKey(group, topic, partition)
+                    for (topic, partition), value in committed.offsets.items()
+                    if (topic, value.topic_id) in topics
+                ]
+        if keys:
+            yield keys
 
     def value(self, key: Key) -> CommittedOffset | bytes | None:
         """Return the latest committed value of the `__consumer_offsets` record with this key (an

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from partitions.coordinators.groups import records
+from partitions.coordinators.groups.coordinator import SLICE_GROUPS
 from partitions.coordinators.groups.offsets import OffsetCommitter
 from partitions.coordinators.groups.share import state_records
 from partitions.coordinators.groups.share.share_partition import DurableState
@@ -87,6 +88,22 @@ def test_the_deletion_of_a_topic_reads_only_the_groups_that_have_its_offsets():
         go_on(services)
         assert list(coordinator.offsets("g0")) == [("t", 0)]
         return lines
+
+    assert_flat(count, 100)
+
+
+def test_the_offsets_of_a_deleted_topic_go_in_slices():
+    def count(size):
+        services, replica = coordinating(
+            *[offset_record(f"g{each}", 0, 5, "gone", GONE) for each in range(size)]
+        )
+        coordinator = services.groups.at(0)
+        most = lines_run(lambda: coordinator.forget_topics({"gone": GONE}))
+        for _ in range(size // SLICE_GROUPS):
+            most = max(most, lines_run(services.reactor.settle), lines_run(replica.commit))
+        assert not any(coordinator.offsets(f"g{each}") for each in range(size))
+        assert len(coordinator.ids()) == size
+        return most
 
     assert_flat(count, 100)
 

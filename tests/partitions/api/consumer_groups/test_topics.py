@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import pytest
+
 from metadata.cluster.image import ImageDelta
 from partitions import wire
-from partitions.coordinators.groups import coordinators
+from partitions.coordinators.groups import coordinator, coordinators
 from tests.partitions.api.client import Client
 from tests.partitions.api.fakes import FakeServices
 from tests.partitions.api.groupkit import (
@@ -28,6 +30,10 @@ def delete_topic(services: FakeServices, name: str) -> None:
     delta = ImageDelta(services.image().position, False, (), (), gone, (), ())
     services.groups.image_changed(delta)
     go_on(services)
+
+
+def deletion_of(group: str) -> wire.delete_groups.DeleteGroupsRequest:
+    return wire.delete_groups.DeleteGroupsRequest(groups_names=[group])
 
 
 def test_offsets_in_a_deleted_topic_go() -> None:
@@ -95,6 +101,28 @@ def test_a_deleted_topic_takes_the_offsets_of_its_id_however_early_it_is_heard_o
     assert fetched(services, "g") == {0: 5}, "which is for the controller's position to say"
 
 
+@pytest.mark.parametrize("topic_id", [b"f" * 16, b""])
+def test_a_long_deletion_shows_no_old_offset_and_takes_no_new_one(monkeypatch, topic_id) -> None:
+    """The topic is made again at once, and `g` is the last group that the deletion reaches."""
+    monkeypatch.setattr(coordinator, "SLICE_GROUPS", 1)
+    groups = [*[f"g{each}" for each in range(20)], "g"]
+    records = [offset_record(group, n, 5, topic_id=topic_id) for group in groups for n in (0, 1)]
+    services, _ = coordinating(*records)
+    owner = services.groups.find("g")
+    owner.knows_topics = True
+    owner.forget_topics({"t": b"f" * 16})
+    assert fetched(services, "g") == {}
+    ask(services, 8, 8, commit_request("g", (1, 6)))
+    assert fetched(services, "g") == {1: 6}
+    assert len(owner.offsets("g")) == 2, "the deletion is still going on"
+    assert ask(services, 42, 2, deletion_of("g19")).results[0].error_code == 0
+    for _ in groups:
+        go_on(services)
+    assert [group for group in groups if owner.offsets(group)] == ["g"]
+    assert list(owner.offsets("g")) == [("t", 1)]
+    assert "g19" not in owner.ids()
+
+
 def test_commits_say_which_topic_of_the_name() -> None:
     services, _ = coordinating()
     ask(services, 8, 8, commit_request("g", (0, 5)))
@@ -118,5 +146,4 @@ def test_a_group_can_be_deleted_after_its_only_topic() -> None:
     services, _ = coordinating(offset_record("g", 0, 5))
     services.catching_up.pop()(True)
     delete_topic(services, "t")
-    request = wire.delete_groups.DeleteGroupsRequest(groups_names=["g"])
-    assert ask(services, 42, 2, request).results[0].error_code == 0
+    assert ask(services, 42, 2, deletion_of("g")).results[0].error_code == 0
