@@ -22,6 +22,7 @@ from cli.terminal.output import (
     note,
     note_json,
     output_failed,
+    replace_closed_streams,
     show_failure,
     tolerate_any_text,
 )
@@ -241,6 +242,7 @@ def run_process() -> int:
 
 def main(arguments: Sequence[str] | None = None) -> int:
     """Run one command, and return its exit code (see ExitCode)."""
+    replace_closed_streams()
     tolerate_any_text()
     notices.send_to(note)
     code = _run(arguments)

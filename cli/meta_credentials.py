@@ -79,7 +79,7 @@ class Credentials:
 
 
 def _ask_password(user: str) -> str:
-    if not sys.stdin.isatty():
+    if sys.stdin is None or not sys.stdin.isatty():
         raise click.UsageError(f"--user needs a password: set {PASSWORD_VARIABLE}")
     return str(click.prompt(f"Password of {printable(user)}", hide_input=True, err=True))
 

@@ -51,7 +51,7 @@ from cli.shared_options import (
     target_options,
 )
 from cli.terminal.interrupts import Interrupts
-from cli.terminal.output import note
+from cli.terminal.output import note, require_stdout
 from cli.terminal.progress import ReachabilityReporter
 from metadata.input.text import hint
 from metadata.input.units import MILLISECONDS
@@ -288,6 +288,7 @@ def consume(
         printer = formatter(as_given(template), *encodings, **how)
     if group is not None:
         refuse_partitions(wanted)
+        require_stdout()
         if is_given("offset") or is_given("from_beginning"):
             target = target.without("auto.offset.reset")
         start = str(wanted.offset)

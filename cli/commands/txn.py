@@ -440,12 +440,15 @@ async def _confirmed(
     found = await find()
     if yes:
         return found
+    unanswered = Invalid("nothing was aborted: without a terminal, --yes is needed")
+    if sys.stdin is None:
+        raise unanswered
     try:
         wanted = click.confirm(printable(question(found)), err=True)
     except click.Abort as error:
         if sys.stdin.isatty():
             raise
-        raise Invalid("nothing was aborted: without a terminal, --yes is needed") from error
+        raise unanswered from error
     if not wanted:
         raise Failed("nothing was aborted")
     if await find() != found:

@@ -45,11 +45,9 @@ def note_json(document: object) -> None:
     _write_json(sys.stderr, document)
 
 
-def _write_line(stream: TextIO | None, text: str) -> None:
-    """Write and flush one line. `stream` is None if the process was started without it."""
-    if stream is not None:
-        stream.write(text + "\n")
-        stream.flush()
+def _write_line(stream: TextIO, text: str) -> None:
+    stream.write(text + "\n")
+    stream.flush()
 
 
 def emit_bytes(data: bytes) -> None:
@@ -65,6 +63,28 @@ def emit_bytes(data: bytes) -> None:
 def for_terminal(text: str) -> bytes:
     """Encode text in stdout's encoding, escaping the characters that it lacks."""
     return text.encode(sys.stdout.encoding or "utf-8", "backslashreplace")
+
+
+def replace_closed_streams() -> None:
+    """Open the null device for each standard stream that the process was started without (`>&-`).
+
+    Otherwise the next file that is opened would get that descriptor, and with it whatever libraries
+    and child processes print. `sys.stdin` stays None, so that no input is not taken for an empty
+    one.
+    """
+    for descriptor, name in enumerate(("stdin", "stdout", "stderr")):
+        if getattr(sys, name) is None:
+            null = os.open(os.devnull, os.O_RDWR)  # It gets the lowest free descriptor.
+            os.set_inheritable(null, null == descriptor)
+            if name != "stdin":
+                setattr(sys, name, os.fdopen(null, "w", errors="backslashreplace", closefd=False))
+
+
+def require_stdout() -> None:
+    """Raise Failed if the process was started without stdout. This is for commands that commit what
+    they have printed."""
+    if sys.__stdout__ is None:
+        raise Failed("cannot write the output: standard output is closed")
 
 
 def tolerate_any_text() -> None:
@@ -103,10 +123,10 @@ def emit_json(document: object) -> None:
     _write_json(sys.stdout, document)
 
 
-def _write_json(stream: TextIO | None, document: object) -> None:
+def _write_json(stream: TextIO, document: object) -> None:
     import json
 
-    is_utf8 = stream is None or (stream.encoding or "utf-8").lower() == "utf-8"
+    is_utf8 = (stream.encoding or "utf-8").lower() == "utf-8"
     _write_line(stream, printable_json(json.dumps(document, ensure_ascii=not is_utf8)))
 
 

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import os
 import re
+import select
 import shlex
+import socket
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -218,6 +220,45 @@ def test_output_that_cannot_be_written_is_one_line_and_a_failure(
         )
     assert ended.returncode == ExitCode.FAILED
     assert ended.stderr == b"quorate: cannot write the output: No space left on device\n"
+
+
+def without(redirections: str, *arguments: str) -> subprocess.CompletedProcess[str]:
+    """Run Python with these standard streams closed."""
+    shell = ["sh", "-c", f'exec "$@" {redirections}', "sh", sys.executable, *arguments]
+    return subprocess.run(shell, capture_output=True, text=True, check=False)
+
+
+def test_no_file_gets_the_descriptor_of_a_closed_stream() -> None:
+    program = """
+import os, sys
+from cli.main import main
+from cli.terminal.output import emit_bytes, emit_rows
+assert main(["storage", "random-id"]) == 0
+emit_rows("table", [{"a": 1}], {"a": "A"})
+emit_bytes(b"value")
+assert all(os.path.samestat(os.fstat(each), os.stat(os.devnull)) for each in range(3))
+assert all(map(os.get_inheritable, range(3))) and sys.stdin is None
+"""
+    assert without("<&- >&- 2>&-", "-c", program).returncode == 0
+
+
+@pytest.mark.parametrize(
+    ("redirection", "arguments", "code", "message"),
+    [
+        (">&-", "consume t --group g --bootstrap", 1, "standard output is closed"),
+        ("<&-", "meta put key - --address", 2, "standard input is closed"),
+        ("<&-", "meta get key --user alice --address", 2, "--user needs a password"),
+    ],
+)
+def test_a_command_that_needs_a_closed_stream_does_nothing(
+    redirection: str, arguments: str, code: int, message: str
+) -> None:
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        address = f"127.0.0.1:{server.getsockname()[1]}"
+        ended = without(redirection, "-m", "cli.main", *arguments.split(), address)
+        assert not select.select([server], [], [], 0)[0]
+    assert ended.returncode == code
+    assert message in ended.stderr
 
 
 def test_a_reader_that_left_is_not_complained_about() -> None:

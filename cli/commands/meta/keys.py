@@ -200,6 +200,8 @@ def standard_input() -> bytes:
     limit."""
     from metadata.store.operations import VALUE_BYTES_MAX
 
+    if sys.stdin is None:
+        raise Invalid("standard input is closed")
     data = sys.stdin.buffer.read(VALUE_BYTES_MAX + 1)
     if len(data) > VALUE_BYTES_MAX:
         raise Invalid(f"standard input is larger than a value may be ({VALUE_BYTES_MAX} bytes)")
