@@ -32,6 +32,7 @@ def sampled(shape, seed=0):
 
 def result_of(series=(), idle=40, stolen=1, **more):
     machine = {drift.IDLE: level(lambda at: idle), drift.STOLEN: level(lambda at: stolen)}
+    machine[drift.COMPUTATION] = level(lambda at: 2)
     return report.Result(PLAN, machine | dict(series), **more)
 
 
@@ -155,6 +156,32 @@ def test_a_saturated_run_neither_passes_nor_blames_the_brokers(machine, rise):
     result = result_of({P50: sampled(lambda at: rise * (at > 700))}, **machine)
     assert (result.outcome(), len(result.failures())) == ("inconclusive", 1)
     assert b"inconclusive" in report.html(result)
+
+
+@pytest.mark.parametrize(
+    ("rise", "computation", "outcome"),
+    [
+        (30, 1.3, "inconclusive"),
+        (0, 0.7, "inconclusive"),
+        (70, 1.3, "failed"),
+        (20, 1.3, "passed"),
+        (-30, 0.7, "passed"),
+    ],
+)
+def test_a_change_of_the_machines_speed_neither_feigns_nor_hides_drift(rise, computation, outcome):
+    series = {
+        BROKER_TIME: sampled(lambda at: rise * (at > 700)),
+        drift.COMPUTATION: level(lambda at: computation if at > 700 else 1),
+    }
+    result = result_of(series)
+    assert result.outcome() == outcome
+    assert f">{outcome}<".encode() in report.html(result)
+
+
+def test_drift_is_not_judged_without_the_machines_speed():
+    assert (
+        result_of({P50: sampled(lambda at: 0), drift.COMPUTATION: []}).outcome() == "inconclusive"
+    )
 
 
 def test_one_saturated_sixth_or_an_unmeasured_machine_is_inconclusive():

@@ -51,7 +51,8 @@ def main(
 
     It needs Linux and a C compiler. The exit code is 1 if a record is lost, a process ends, a
     periodic task never runs, something grows without cause, or the brokers become slower. It is 1
-    too if the machine was saturated, which makes the run inconclusive. The data is then kept.
+    too if the run is inconclusive, because the machine was saturated or changed its speed. The data
+    is then kept.
     """
     plan = Plan(60 * minutes, partitions, rate, leak or "")
     if not plan.filling_s <= plan.seconds / 2:

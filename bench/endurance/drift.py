@@ -6,6 +6,10 @@ latency and moves work between the brokers.
 
 A saturated machine also raises latency, without any fault of the brokers. It hides a rise of their
 processor time too, since there is none left to take. Such a run is inconclusive.
+
+The speed of a virtual machine can also change by a third within a run, without any stolen time. So
+the run times a fixed computation throughout. It is inconclusive too if a verdict would be the
+opposite one after a correction for that change.
 """
 
 from __future__ import annotations
@@ -21,10 +25,17 @@ from partitions.replicas.preferred_leaders import CLIENTS_BACK_US
 PERIODS = 6
 MACHINE = "machine (% of all cores)"
 IDLE, STOLEN = Series(MACHINE, "idle"), Series(MACHINE, "stolen by the hypervisor")
+SPEED = "machine's speed (ms)"
+COMPUTATION = Series(SPEED, "processor time of a fixed computation")
 IDLE_MIN, STOLEN_MAX = 15.0, 10.0
 P99 = Series(LATENCY, "p99")
 RISE_MAX, P99_RISE_MAX = 0.25, 1.0
 """A sample's p99 rests on its dozen slowest records, so it varies far more than its p50."""
+
+
+def is_of_the_machine(series: Series) -> bool:
+    """These series only tell whether the others can be judged."""
+    return series.measure in (MACHINE, SPEED)
 
 
 def applies_to(series: Series) -> bool:
@@ -51,9 +62,30 @@ def judge(series: Series, points: Points, plan: Plan, restarts: Sequence[FaultWi
     if min(map(len, periods)) < SAMPLES_MIN:
         return Trend("too few samples")
     first, last = medians = tuple(map(median, periods))
-    allowed = P99_RISE_MAX if series == P99 else RISE_MAX
-    reason = f"it may rise by {allowed:.0%}"
-    return Trend("grows" if last > (1 + allowed) * first else "steady", medians, reason)
+    reason = f"it may rise by {_rise_max(series):.0%}"
+    return Trend("grows" if _is_too_slow(series, first, last) else "steady", medians, reason)
+
+
+def unless_due_to_the_machine(series: Series, trend: Trend, computation: Trend) -> Trend:
+    """Return `trend`, or an inconclusive one if its verdict does not hold after a correction for
+    the machine's speed. `computation` is the trend of the series COMPUTATION."""
+    if not trend.medians:
+        return trend
+    if not computation.medians:
+        return Trend("inconclusive", trend.medians, "the machine's speed was not measured")
+    (first, last), (before, after) = trend.medians, computation.medians
+    if _is_too_slow(series, first, last * before / after) == _is_too_slow(series, first, last):
+        return trend
+    change = f"a fixed computation took {after / before:.2f} times as long at the end"
+    return Trend("inconclusive", trend.medians, f"{change}: use a machine of constant speed")
+
+
+def _rise_max(series: Series) -> float:
+    return P99_RISE_MAX if series == P99 else RISE_MAX
+
+
+def _is_too_slow(series: Series, first: float, last: float) -> bool:
+    return last > (1 + _rise_max(series)) * first
 
 
 def medians_of_periods(points: Points, seconds: float) -> tuple[float, ...]:

@@ -35,20 +35,26 @@ class Result:
     errors: list[str] = field(default_factory=list)
 
     def trends(self) -> dict[Series, Trend]:
-        """Judge every series, except latency and processor time on a saturated machine."""
+        """Judge every series, except latency and processor time if the machine was saturated, or
+        if a change of its speed decides the verdict."""
         plan, found = self.plan, {}
         is_conclusive = not drift.why_inconclusive(self.series, plan.seconds)
+        timed = self.series.get(drift.COMPUTATION, [])
+        computation = drift.judge(drift.COMPUTATION, timed, plan, self.restarts)
         for name, points in sorted(self.series.items()):
             if drift.applies_to(name):
                 trend = drift.judge(name, points, plan, self.restarts)
-                found[name] = trend if is_conclusive else trend._replace(status="inconclusive")
-            elif name.measure != drift.MACHINE:
+                if is_conclusive:
+                    found[name] = drift.unless_due_to_the_machine(name, trend, computation)
+                else:
+                    found[name] = trend._replace(status="inconclusive")
+            elif not drift.is_of_the_machine(name):
                 found[name] = growth.judge(name, points, plan.seconds)
         return found
 
     def overview(self) -> dict[Series, str]:
         """Return the machine's load, the latency and the brokers' time in each sixth of the run."""
-        shown = [it for it in self.series if it.measure == drift.MACHINE or drift.applies_to(it)]
+        shown = [it for it in self.series if drift.is_of_the_machine(it) or drift.applies_to(it)]
         return {
             it: growth.course(drift.medians_of_periods(self.series[it], self.plan.seconds))
             for it in sorted(shown)
@@ -62,8 +68,12 @@ class Result:
 
     def failures(self) -> list[str]:
         """The run has passed if there are none."""
-        doubt = drift.why_inconclusive(self.series, self.plan.seconds)
-        return self._faults() + ([f"drift cannot be judged: {doubt}"] if doubt else [])
+        if doubt := drift.why_inconclusive(self.series, self.plan.seconds):
+            doubts = [doubt]
+        else:
+            trends = self.trends().items()
+            doubts = [f"{name}: {it}" for name, it in trends if it.status == "inconclusive"]
+        return self._faults() + [f"drift cannot be judged: {each}" for each in doubts]
 
     def _faults(self) -> list[str]:
         found = [*self.errors]
@@ -115,7 +125,7 @@ def html(result: Result) -> bytes:
 
 def _plots(result: Result) -> Iterator[Element]:
     peaks = {name: max(value for _, value in it) for name, it in result.series.items() if it}
-    for measure in (drift.MACHINE, growth.LATENCY, *growth.TOLERANCES):
+    for measure in (drift.MACHINE, drift.SPEED, growth.LATENCY, *growth.TOLERANCES):
         yield element("h2", measure[0].upper() + measure[1:])
         left = sorted((it for it in peaks if it.measure == measure), key=lambda it: -peaks[it])
         while left:

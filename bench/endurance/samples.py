@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import os
 import re
+import time
 from collections import Counter
 from collections.abc import Iterator, Mapping
 from contextlib import closing, suppress
 from pathlib import Path
+from statistics import median
 
 from bench import frames
 from bench.cluster import cpu_of
@@ -98,6 +100,16 @@ def descriptors_of(pid: int) -> dict[str, int]:
     return counts
 
 
+def _computation_ms() -> float:
+    """Return the processor time of a fixed computation, which follows the machine's speed."""
+    took = []
+    for _ in range(15):
+        began = time.thread_time()
+        sorted({str(number): number for number in range(10_000)})
+        took.append(time.thread_time() - began)
+    return 1000 * median(took)
+
+
 class Sampler:
     """Adds points to the series of the processes, or to those of the files."""
 
@@ -120,6 +132,7 @@ class Sampler:
             with suppress(OSError, KeyError):  # The process has ended.
                 for measure, value in self._of_process(at_s, pid):
                     self._series.setdefault(Series(measure, name), []).append((at_s, value))
+        self._series.setdefault(drift.COMPUTATION, []).append((at_s, _computation_ms()))
 
     def sample_files(self, at_s: float) -> int:
         """Returns the bytes of all files."""
