@@ -53,6 +53,8 @@ DISK_BYTES_MAX = 20 * 10**9
 ENDING_S = 600
 """The time for the last reads and the backup's check."""
 PROGRESS_S = 30
+COMPUTATION_S = 0.1
+"""The machine's speed is measured this often, which takes about 1% of a core."""
 
 
 class _Broken(Exception):
@@ -220,7 +222,9 @@ class _Run:
             self._check_brokers()
             processes = self._cluster.processes() | self._others
             await trio.to_thread.run_sync(self._sampler.sample_processes, at_s, processes)
-            await trio.sleep(max(0, at_s + self._plan.sample_s - self._now_s()))
+            while (left_s := at_s + self._plan.sample_s - self._now_s()) > 0:
+                self._sampler.time_computation()
+                await trio.sleep(min(left_s, COMPUTATION_S))
 
     async def _sample_files(self) -> None:
         series, said_s = self._result.series, 0.0

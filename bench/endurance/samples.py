@@ -9,7 +9,7 @@ from collections import Counter
 from collections.abc import Iterator, Mapping
 from contextlib import closing, suppress
 from pathlib import Path
-from statistics import median
+from statistics import mean
 
 from bench import frames
 from bench.cluster import cpu_of
@@ -100,16 +100,6 @@ def descriptors_of(pid: int) -> dict[str, int]:
     return counts
 
 
-def _computation_ms() -> float:
-    """Return the processor time of a fixed computation, which follows the machine's speed."""
-    took = []
-    for _ in range(15):
-        began = time.thread_time()
-        sorted({str(number): number for number in range(10_000)})
-        took.append(time.thread_time() - began)
-    return 1000 * median(took)
-
-
 class Sampler:
     """Adds points to the series of the processes, or to those of the files."""
 
@@ -120,6 +110,7 @@ class Sampler:
         self._times_s: list[float] = []
         self._cpu: dict[int, tuple[float, float]] = {}
         self._ticks: list[int] = []
+        self._computations_ms: list[float] = []
 
     def sample_processes(self, at_s: float, processes: Mapping[str, int]) -> None:
         """Sample the machine, and the processes whose pids are given by name."""
@@ -132,7 +123,19 @@ class Sampler:
             with suppress(OSError, KeyError):  # The process has ended.
                 for measure, value in self._of_process(at_s, pid):
                     self._series.setdefault(Series(measure, name), []).append((at_s, value))
-        self._series.setdefault(drift.COMPUTATION, []).append((at_s, _computation_ms()))
+        took_ms, self._computations_ms = self._computations_ms, []
+        if took_ms:
+            self._series.setdefault(drift.COMPUTATION, []).append((at_s, mean(took_ms)))
+
+    def time_computation(self) -> None:
+        """Measure the processor time of a fixed computation, which follows the machine's speed.
+
+        Call this often between two samples, which get the mean. A virtual core switches between two
+        speeds, depending on whether another program uses its sibling, so a single time says little.
+        """
+        began = time.thread_time()
+        sorted({str(number): number for number in range(5_000)})
+        self._computations_ms.append(1000 * (time.thread_time() - began))
 
     def sample_files(self, at_s: float) -> int:
         """Returns the bytes of all files."""
