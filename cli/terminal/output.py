@@ -69,8 +69,8 @@ def replace_closed_streams() -> None:
     """Open the null device for each standard stream that the process was started without (`>&-`).
 
     Otherwise the next file that is opened would get that descriptor, and with it whatever libraries
-    and child processes print. `sys.stdin` stays None, so that no input is not taken for an empty
-    one.
+    and child processes print. `sys.stdin` stays None, so that commands can tell a closed input from
+    an empty one.
     """
     for descriptor, name in enumerate(("stdin", "stdout", "stderr")):
         if getattr(sys, name) is None:
