@@ -98,7 +98,7 @@ if TYPE_CHECKING:
         SnapshotMeta,
     )
 
-__version__ = "0.5.0"
+__version__ = "0.6.0"
 """This is the version of raftlog and of quorate. The builds of both Python distributions read it
 from here."""
 
