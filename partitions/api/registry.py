@@ -19,6 +19,7 @@ from partitions import wire
 from partitions.api.admin import (
     alter_configs,
     alter_replica_log_dirs,
+    clients,
     compaction,
     delays,
     describe_configs,
@@ -61,6 +62,7 @@ from partitions.api.discovery import (
 )
 from partitions.api.discovery.services import DiscoveryServices
 from partitions.api.framework.byte_budget import ByteBudget
+from partitions.api.framework.client_traffic import ClientTraffic
 from partitions.api.framework.context import Answer, R, RequestContext
 from partitions.api.security import acls, authentication, credentials, quotas
 from partitions.api.security import delegation_tokens as tokens
@@ -310,6 +312,7 @@ ADMIN: list[ServedApi[AdminServices]] = [
     _api(ApiKey.DESCRIBE_ROOM_STATE, 0, 0, delays.describe_state),
     _api(ApiKey.IMPORT_ROOM_STATE, 0, 0, delays.import_state),
     _api(ApiKey.DESCRIBE_HEALTH, 0, 1, health.describe),
+    _api(ApiKey.LIST_CLIENTS, 0, 0, clients.handle),
 ]
 SECURITY: list[ServedApi[SecurityServices]] = [
     _api(ApiKey.DESCRIBE_ACLS, 1, 3, acls.describe),
@@ -371,6 +374,7 @@ class SessionServices:
     handlers: Mapping[int, Handler]
     authentications: Authentications
     quotas: ClientQuotas
+    client_traffic: ClientTraffic
     response_budget: ByteBudget
     disk_backlog: WriteBacklog
     """This reports whether the broker's disk has fallen behind with writes. While it has,

@@ -30,6 +30,7 @@ from partitions.api.data.services import DataServices
 from partitions.api.discovery.services import DiscoveryServices
 from partitions.api.framework.authorization import Access
 from partitions.api.framework.byte_budget import ByteBudget
+from partitions.api.framework.client_traffic import ClientTraffic
 from partitions.api.framework.controller_calls import ControllerCalls
 from partitions.api.framework.coordinator_topic import CoordinatorTopics
 from partitions.api.framework.leadership import PartitionLeadership
@@ -441,6 +442,7 @@ class BrokerServices:
             ),
             log_directory=os.path.abspath(live.text("log.dirs")),
             store_view=store_view,
+            client_traffic=ClientTraffic(reactor.now_us),
         )
         authentications = Authentications(reactor, timeouts, listeners)
         self.for_security = SecurityServices(**base, authentications=authentications, calls=calls)
@@ -493,6 +495,7 @@ class BrokerServices:
             handlers=handlers,
             authentications=self.for_security.authentications,
             quotas=data.quotas,
+            client_traffic=self.for_admin.client_traffic,
             response_budget=data.response_budget,
             disk_backlog=data.partitions.disk_backlog,
             disconnected=partial(

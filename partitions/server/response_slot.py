@@ -7,6 +7,7 @@ from typing import Any
 
 from partitions import wire
 from partitions.api import EncodedBody, ServedApi
+from partitions.api.framework.client_traffic import ClientUsage
 from partitions.api.security.authentication import BareToken
 from partitions.ops.requests import ApiCounters
 from partitions.pending import Pending
@@ -36,16 +37,23 @@ class Slot:
         "limits",
         "pending",
         "received_us",
+        "usage",
         "version",
     )
 
     def __init__(
-        self, api: ServedApi[Any], version: int, correlation_id: int, received_us: int
+        self,
+        api: ServedApi[Any],
+        version: int,
+        correlation_id: int,
+        received_us: int,
+        usage: ClientUsage,
     ) -> None:
         self.api = api
         self.version = version
         self.correlation_id = correlation_id
         self.received_us = received_us
+        self.usage = usage
         self.buffers: list[Buffer] | None = None
         self.pending: Pending[Any] | None = None
         self.granted = 0

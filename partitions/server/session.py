@@ -54,6 +54,7 @@ from partitions.api import (
     ServedApi,
     SessionServices,
 )
+from partitions.api.framework.client_traffic import ConnectionMeter
 from partitions.api.security.authentication import BARE, BareToken
 from partitions.errors import ErrorCode, KafkaError
 from partitions.ops.requests import RequestCounters
@@ -69,6 +70,7 @@ from partitions.server.limits import (
 )
 from partitions.server.request_budget import RequestBudget
 from partitions.server.response_slot import SIZE_BYTES, Slot, encoded, with_throttle_time
+from partitions.wire import api_versions
 from partitions.wire.frames import HEADER_BYTES_MIN
 from raftlog.boundary import boundary_of
 from raftlog.timeouts import Timeout
@@ -126,6 +128,7 @@ class KafkaSession:
         "_granted",
         "_limits",
         "_log",
+        "_meter",
         "_on_output",
         "_output",
         "_received_bytes",
@@ -208,6 +211,7 @@ class KafkaSession:
         self.connection_id = connection_id
         self.peer = peer
         self.address = peer.rpartition(":")[0]
+        self._meter = ConnectionMeter(services.client_traffic, self.address)
         self.listener = listener
         self.principal: Principal = ANONYMOUS
         self.unsent_bytes = 0
@@ -397,6 +401,7 @@ class KafkaSession:
         self.principal = principal
         self._bare = False
         self._apis, self._limits = BY_KEY, self._all_limits
+        self._meter.renew(principal.name, self._meter.client_id)
 
     def end(self, reason: str, *, quietly: bool = False) -> None:
         """Cancel pending requests, and close the connection once the finished responses are sent.
@@ -431,6 +436,7 @@ class KafkaSession:
         if self._sasl_rules is not None:
             self._services.authentications.ended(self.connection_id)
         self._services.disconnected(self.connection_id)
+        self._meter.close()
         self._output.clear()
         unsent, self.unsent_bytes = self.unsent_bytes, 0
         self._responses.release(unsent, self.address)
@@ -512,6 +518,14 @@ class KafkaSession:
         size: int,
         refusal: KafkaError | None = None,
     ) -> None:
+        now_us, meter = self._services.reactor.now_us(), self._meter
+        usage = meter.usage
+        if now_us >= usage.until_us or client_id != meter.client_id:
+            usage = meter.renew(self.principal.name if self._apis is BY_KEY else None, client_id)
+        usage.requests += 1
+        usage.bytes_in += SIZE_BYTES + size
+        if type(body) is api_versions.ApiVersionsRequest:
+            meter.name_software(body.client_software_name, body.client_software_version)
         context = RequestContext(
             self.principal,
             self.listener,
@@ -521,15 +535,16 @@ class KafkaSession:
             version,
             self.connection_id,
             self._requests,
-            self._services.reactor.now_us(),
+            now_us,
             self._on_fault,
+            usage,
         )
         self._requests += 1
         counters = self._counters.of(api.key)
         counters.requests += 1
         counters.bytes_in += size
         answer = self._answer(api, context, body, refusal)
-        slot = Slot(api, version, correlation_id, context.received_us)
+        slot = Slot(api, version, correlation_id, now_us, usage)
         if self._services.quotas.active and self._apis is BY_KEY:  # not before authentication
             self._count(slot, client_id, size)
         if answer is not None:
@@ -621,6 +636,7 @@ class KafkaSession:
         until_us = now_us + wait_ms * 1000
         if self._throttled is None or until_us > self._throttled_until_us:
             self._end_throttle()
+            slot.usage.throttled_us += until_us - max(now_us, self._throttled_until_us)
             self._throttled_until_us = until_us
             self._throttled = self._services.timeouts.add(until_us, self._throttle_over)
         self._counters.of(slot.api.key).throttled(wait_ms)
@@ -674,6 +690,7 @@ class KafkaSession:
         for buffer in buffers:
             size += len(buffer)
         self.unsent_bytes += size
+        slot.usage.bytes_out += size
         self._responses.take(size, self.address)
         counters.answered(size, self._services.reactor.now_us() - slot.received_us)
         return buffers
@@ -685,7 +702,8 @@ class KafkaSession:
     def _unsupported(self, key: int, version: int, correlation_id: int) -> None:
         if key == _API_VERSIONS and key in self._apis:
             # KIP-511: always a version 0 body, with the supported versions.
-            slot = Slot(self._apis[key], 0, correlation_id, self._services.reactor.now_us())
+            now_us = self._services.reactor.now_us()
+            slot = Slot(self._apis[key], 0, correlation_id, now_us, self._meter.usage)
             self._accept(slot, VERSIONS.unsupported(), 0)
             return
         if key in BY_KEY and key not in self._apis:

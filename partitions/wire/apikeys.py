@@ -128,6 +128,7 @@ class ApiKey(IntEnum):
     TAKE_OVER_OBJECT_STORE = 21080
     DESCRIBE_SHARE_PARTITION = 21090
     DESCRIBE_COMMITTED_SEQUENCE = 21091
+    LIST_CLIENTS = 21100
 
     @property
     def is_own(self) -> bool:

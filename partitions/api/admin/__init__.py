@@ -8,7 +8,7 @@ metadata, except for its disk and its loggers, which only the broker itself know
 - Settings: `describe_configs`, `alter_configs`, `list_config_resources`, `loggers`.
 - Disks: `describe_log_dirs`, `alter_replica_log_dirs`.
 - The cluster: `describe_quorum`, `store_quorum`, `redundancy`, `members`, `update_features`,
-  `pending_operations`, `health`.
+  `pending_operations`, `health`, `clients`.
 - Tiered storage: `tiering`, `tiering_as_settings`.
 - Delay topics: the folder `delays`, and `new_delay_topics`.
 - Shared by these handlers: `services`, `hidden_topics`.

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from partitions.api.admin.new_delay_topics import NewDelayTopics
 from partitions.api.admin.store_quorum import StoreQuorumView
+from partitions.api.framework.client_traffic import ClientTraffic
 from partitions.api.framework.controller_calls import ControllerCalls
 from partitions.api.framework.leadership import PartitionLeadership
+from partitions.api.framework.response_queue import ResponseQueue
 from partitions.api.framework.services import BaseServices, Configs, ControllerRequests, Partitions
 
 
@@ -28,3 +30,5 @@ class AdminServices(BaseServices):
     log_directory: str
     """This is the absolute path that DescribeLogDirs reports as the broker's only log directory."""
     store_view: Callable[[], StoreQuorumView | None]
+    client_traffic: ClientTraffic
+    listing_queue: ResponseQueue = field(default_factory=ResponseQueue)

@@ -515,6 +515,7 @@ class FetchPlan:
         """Build the response from the partitions' results, in the order of the request. In a fetch
         session, unchanged partitions are left out."""
         session, topics, position = self._session, [], 0
+        usage = self._context.usage
         if session is not None:
             news = [
                 target.is_news(part) for target, part in zip(self.targets, answers, strict=False)
@@ -523,6 +524,15 @@ class FetchPlan:
             span = slice(position, position + count)
             position += count
             parts = answers[span]
+            topic = self.targets[span.start].topic if count else None
+            if topic is not None:
+                size = 0
+                for part in parts:
+                    size += len(part.records or _NO_BYTES)
+                if topic.name in usage.read:  # spares a call for each idle topic of a session
+                    usage.read[topic.name] += size
+                else:
+                    usage.count(usage.read, topic.name, size)
             if session is not None:
                 parts = list(compress(parts, news[span]))
             if parts or session is None:

@@ -52,6 +52,8 @@ class _Import(Gather[schema.ImportBatchesResponse]):
         except KafkaError as error:
             fail(result, error.code, error.message)
             return result
+        size, usage = sum(len(p.records or b"") for p in wanted.partitions), self._context.usage
+        usage.count(usage.written, topic.name, size)
         result.partitions = [self._partition(topic, part) for part in wanted.partitions]
         return result
 

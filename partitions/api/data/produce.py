@@ -161,8 +161,9 @@ class _Produce(Gather[schema.ProduceResponse]):
         """Append all batches of one topic, and return the topic's part of the response."""
         topic, fault = self._topic(wanted)
         name = wanted.name if topic is None else topic.name
-        answers = []
+        answers, size = [], 0
         for part in wanted.partition_data:
+            size += len(part.records) if part.records else 0
             answer = _Part(
                 index=part.index,
                 error_code=0,
@@ -182,6 +183,9 @@ class _Produce(Gather[schema.ProduceResponse]):
                 header = _readable(part.records)
                 if header is not None:
                     self.note_refused(name, part.index, header, error.code)
+        if topic is not None and fault is None:
+            usage = self._context.usage
+            usage.count(usage.written, name, size)
         return schema.TopicProduceResponse(
             name=wanted.name, topic_id=wanted.topic_id, partition_responses=answers
         )

@@ -5,8 +5,9 @@ services             what all handlers get, and the interfaces of the rest of th
 authorization        checks permissions
 gather               combines results that arrive one by one into one response
 response_queue       builds large responses in steps
-listings             lists all groups or transactional ids
+listings             lists all groups, transactional ids or clients
 byte_budget          limits the memory of responses and long polls
+client_traffic       counts each client's requests and bytes
 leadership           finds the replica that may serve a request
 leader_confirmation  confirms a doubtful leadership before a read
 leader_watch         waits for leaders to change

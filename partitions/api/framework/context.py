@@ -13,6 +13,7 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import NamedTuple, ParamSpec, TypeAlias, TypeVar
 
+from partitions.api.framework.client_traffic import UNCOUNTED, ClientUsage
 from partitions.pending import Pending
 from partitions.security import Principal
 from raftlog.types import Buffer
@@ -40,6 +41,8 @@ class RequestContext(NamedTuple):
     """A handler calls this with the API key and an unexpected exception. It closes the client's
     connection, and reports the exception to the process's handler of unexpected exceptions
     (`Boundary`)."""
+    usage: ClientUsage = UNCOUNTED
+    """The client's counters, to which a handler adds the bytes of each topic."""
 
 
 def guarded(context: RequestContext, callback: Callable[P, None]) -> Callable[P, None]:

@@ -1,4 +1,4 @@
-"""Builds the responses that list all of a broker's groups or transactional ids.
+"""Builds the responses that list all of a broker's groups, transactional ids or clients.
 
 Unused ids stay for days before they expire, so there may be hundreds of thousands. A long listing
 is therefore built and encoded in steps (`response_queue`). It has every id that exists from its

@@ -401,6 +401,10 @@ class SharePlan:
     def body(self, answers: _Parts) -> _Response:
         """Build the ShareFetch response, which lists only the partitions that have records or an
         error."""
+        usage, sizes = self._context.usage, {at: len(part.records or b"") for at, part in answers}
+        for target in self.targets:
+            if target.replica is not None:
+                usage.count(usage.read, target.replica.topic, sizes.get(target.topic_partition, 0))
         nodes = dict.fromkeys([part.current_leader.leader_id for _, part in answers])
         leadership, listener = self._services.leadership, self._context.listener
         found = leadership.node_endpoints(share_fetch.NodeEndpoint, listener, nodes)

@@ -80,6 +80,7 @@ from . import join_group as join_group
 from . import k_raft_version_record as k_raft_version_record
 from . import leader_change_message as leader_change_message
 from . import leave_group as leave_group
+from . import list_clients as list_clients
 from . import list_config_resources as list_config_resources
 from . import list_groups as list_groups
 from . import list_offsets as list_offsets
