@@ -301,9 +301,10 @@ def run(
 def _apply(
     declared: Declarations, plan: DevPlan, options: DevOptions, supervisor: Supervisor
 ) -> None:
-    from cli.dev.security import ADMIN, client_settings
+    from cli.dev.security import client_settings
     from partitions.tools.apply.applying import apply_declarations
     from partitions.tools.client_settings.registries import RegistrySettings
+    from partitions.tools.provisioning.security import ADMIN
 
     url = supervisor.document()["schema_registry"]
     target = Target(
@@ -375,7 +376,8 @@ def _why_no_console() -> str | None:
 
 
 def _console_line(plan: DevPlan, supervisor: Supervisor) -> str:
-    from cli.dev.security import ADMIN, client_config
+    from cli.dev.security import client_config
+    from partitions.tools.provisioning.security import ADMIN
 
     url = supervisor.document()["console"]
     if url is None:
@@ -461,7 +463,8 @@ def _tell(text: str) -> None:
 def welcome(plan: DevPlan, supervisor: Supervisor) -> str:
     """Build the text that is printed when the cluster is ready, with addresses and commands to
     try."""
-    from cli.dev.security import ADMIN, client_config, examples
+    from cli.dev.security import client_config, examples
+    from partitions.tools.provisioning.security import ADMIN
 
     up = [broker for broker in plan.brokers if broker.id not in supervisor.down]
     is_default = str(up[0].kafka) == DEFAULT_BOOTSTRAP and not destination.is_preset()

@@ -13,8 +13,6 @@ from cli.commands.broker import workers_option
 from cli.input.former_spellings import also_spelled, former_name
 from cli.input.passwords import read_password
 from cli.input.paths import InputFile, UserPath
-from cli.offline.first_users import FORM, first_users
-from cli.offline.formatting import describe_directory, format_directory, parse_voters
 from cli.shared_options import output_option
 from cli.terminal.output import echo, emit_record, emit_rows
 from metadata.cluster.records import ScramCredentialSet
@@ -23,6 +21,12 @@ from metadata.settings.workers import directory as worker_directory
 from metadata.settings.workers import id_problems
 from metadata.settings.workers import node_id as worker_id
 from partitions.tools.errors import Invalid
+from partitions.tools.provisioning.first_users import FORM, first_users
+from partitions.tools.provisioning.formatting import (
+    describe_directory,
+    format_directory,
+    parse_voters,
+)
 from raftlog.disk.properties import FILE_NAME, Properties, Voter
 
 VOTER_FORM = "node@host:port:directory"

@@ -15,8 +15,8 @@ import hashlib
 from collections.abc import Iterable, Sequence
 from typing import Final, NamedTuple
 
-from cli.offline.formatting import parse_voters
 from partitions.ops.membership import BrokerMembership
+from partitions.tools.provisioning.formatting import parse_voters
 from raftlog.disk.properties import Properties, Voter
 
 PAGE: Final = "docs/operate/containers.md"

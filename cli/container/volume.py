@@ -11,11 +11,11 @@ from pathlib import Path
 from typing import Final
 
 from cli.container.settings import DATA, Container
-from cli.offline.first_users import first_users
-from cli.offline.formatting import format_directory
 from metadata.cluster.records import ScramCredentialSet
 from metadata.settings import workers
 from partitions.tools.errors import PreconditionFailed
+from partitions.tools.provisioning.first_users import first_users
+from partitions.tools.provisioning.formatting import format_directory
 from raftlog.disk.fs import OsFileSystem
 from raftlog.disk.properties import FILE_NAME, Properties, read_properties, verify_properties
 

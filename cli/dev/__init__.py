@@ -4,7 +4,7 @@ It automates what an operator does by hand on several machines:
 
 1. It chooses ports and directory ids (`plan`, `ports`).
 2. It formats the directories and writes a settings file for each broker (`directories`). `--secure`
-   adds users and TLS (`security`, `certificates`).
+   adds users and TLS (`security`).
 3. It runs every broker as a separate process (`supervisor` and its `options`, with
    `cli.supervision`).
 4. It waits until the cluster is ready for clients, and writes the ready file (`ready`).

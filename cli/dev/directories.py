@@ -8,11 +8,11 @@ from pathlib import Path
 from cli.dev import plan as plans
 from cli.dev import security
 from cli.dev.plan import BrokerPlan, DevPlan
-from cli.offline.formatting import format_directory
 from metadata.cluster.records import FirstUser
 from metadata.input.text import shell_word
 from metadata.settings.tiering.url import ObjectStoreUrl
 from partitions.tools.errors import Failed
+from partitions.tools.provisioning.formatting import format_directory
 from raftlog.disk.fs import OsFileSystem
 from raftlog.disk.properties import FILE_NAME, Properties, Voter, read_properties
 from raftlog.errors import Misconfigured

@@ -9,7 +9,8 @@ from pathlib import Path
 from typing import Any
 
 from cli.dev.plan import DevPlan
-from cli.dev.security import USERS, client_config
+from cli.dev.security import client_config
+from partitions.tools.provisioning.security import USERS
 
 
 def document(

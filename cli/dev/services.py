@@ -17,6 +17,7 @@ from cli.dev import ports, security
 from cli.dev.plan import HOST, DevPlan
 from cli.supervision import processes
 from partitions.tools.client_settings import registries
+from partitions.tools.provisioning.security import ADMIN, ALICE
 from partitions.tools.target import BOOTSTRAP_VARIABLE, CLIENT_CONFIG_VARIABLE
 from raftlog import launcher
 from raftlog.addresses import Address
@@ -131,7 +132,7 @@ def console(plan: DevPlan, controls: int, registry_url: str | None, port: int | 
     """
     settings: Mapping[str, str] = {}
     if plan.secure:
-        settings = security.client_settings(plan, security.ALICE)
+        settings = security.client_settings(plan, ALICE)
     public = [
         f"-X{k}={v}" for k, v in settings.items() if k not in ("sasl.username", "sasl.password")
     ]
@@ -153,7 +154,7 @@ def registry(plan: DevPlan, port: int | None) -> Service:
     if plan.secure:
         certificate = security.directory(plan) / f"broker-{plan.brokers[0].id}.pem"
         words += ["--tls-cert", str(certificate)]
-        words += ["--client-config", str(security.client_config(plan, security.ADMIN))]
+        words += ["--client-config", str(security.client_config(plan, ADMIN))]
     scheme = "https" if plan.secure else "http"
     option = "--registry-port" if port else ""
     wanted = wanted_port(plan, port, REGISTRY_PORT)

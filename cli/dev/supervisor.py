@@ -25,6 +25,7 @@ from cli.supervision.restarts import RestartPolicy
 from partitions.client import NO_RETRY, Client, ClientError, Network
 from partitions.tools.admin import connecting
 from partitions.tools.errors import Failed, PreconditionFailed, TimedOut, common_type
+from partitions.tools.provisioning.security import ADMIN
 from partitions.tools.target import Target
 from partitions.wire import ApiKey
 from raftlog.addresses import Address
@@ -151,9 +152,7 @@ class Supervisor:
             await trio.lowlevel.checkpoint()
 
     async def _wait_ready(self) -> None:
-        credentials = (
-            security.client_settings(self._plan, security.ADMIN) if self._plan.secure else {}
-        )
+        credentials = security.client_settings(self._plan, ADMIN) if self._plan.secure else {}
         with trio.move_on_after(self._options.ready_timeout_s) as scope:
             await _wait_until_serving(self._expected, credentials)
         if scope.cancelled_caught:

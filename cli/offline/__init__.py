@@ -1,6 +1,5 @@
 """These commands work on the data directory of a broker that is stopped.
 
-- `formatting` prepares a directory, with the users that `first_users` parses.
 - `dump` shows the content of a directory's files, and never changes them.
 - `recovery` forces an unclean recovery after the permanent loss of a majority
   (`partitions.recover`). `recovery_text` prints its output, and `recovery_object_store` reads

@@ -3,6 +3,7 @@
 - `admin`: operations on topics, groups, brokers, replicas and queues, and a cluster's health.
 - `security`: operations on users, ACLs and quotas, and the check of a cluster's security.
 - `apply`: makes a cluster have the topics, queues and schemas that a file declares.
+- `provisioning`: formats the directories of a new cluster, and creates its first users and keys.
 - `tables`: topics as Arrow tables, and queries on them.
 - `registry_client`: requests to a schema registry, and records in its formats.
 - `librdkafka`: the producers and consumers of records.

@@ -1,4 +1,4 @@
-"""Generate a CA and the brokers' certificates for `quorate dev --secure`."""
+"""Generate a CA and the brokers' certificates for a cluster on this machine."""
 
 from __future__ import annotations
 
@@ -11,8 +11,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.hashes import SHA256
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
-from cli.dev.plan import HOST
-
+LOOPBACK: Final = "127.0.0.1"
 VALID: Final = timedelta(days=3650)
 CLOCK_SKEW: Final = timedelta(hours=1)
 _SIGNS_CERTIFICATES: Final = x509.KeyUsage(
@@ -45,10 +44,11 @@ class Authority:
         """Return the CA's certificate in PEM format, which brokers and clients have to trust."""
         return self._certificate.public_bytes(Encoding.PEM)
 
-    def issue(self, title: str, *uris: str) -> bytes:
-        """Return a new key and its certificate as PEM, valid for localhost and for these URIs."""
+    def issue(self, title: str, host: str, *uris: str) -> bytes:
+        """Return a new key and its certificate as PEM, valid for localhost, `host` and `uris`."""
         key = ec.generate_private_key(ec.SECP256R1())
-        names = [x509.DNSName("localhost"), x509.IPAddress(ip_address(HOST))]
+        addresses = [x509.IPAddress(ip_address(each)) for each in sorted({LOOPBACK, host})]
+        names = [x509.DNSName("localhost"), *addresses]
         identities = [x509.UniformResourceIdentifier(uri) for uri in uris]
         certificate = self._sign(
             self._builder(_name(title), key.public_key())

@@ -1,0 +1,5 @@
+"""Prepares the files of a new cluster, for the commands and for the pytest fixture.
+
+- `formatting` prepares a data directory, with the users that `first_users` parses.
+- `security` adds users and TLS to a cluster on this machine, with keys from `certificates`.
+"""
