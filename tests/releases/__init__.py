@@ -28,6 +28,7 @@ RELEASES = (
     Release("0.3.0", "b1acba00", 7),
     Release("0.3.0", "857b1237", 8),
     Release("0.4.0", "0a0a19cc", 9),
+    Release("0.5.0", "b8ee0338", 10),
 )
 LAST_LEVEL = RELEASES[-1].level
 
