@@ -123,7 +123,8 @@ def test_a_broker_has_everything_before_and_after_the_upgrade(commit: str, tmp_p
         broker.follow_bucket(written)
         check_contents(broker, written)
         said = broker.quorate("cluster", "upgrade")
-        assert f"level {LEVEL_MAX} now, before {broker.level}" in said
+        if broker.level < LEVEL_MAX:
+            assert f"level {LEVEL_MAX} now, before {broker.level}" in said
         process.kill()
     assert "format.version=7" in (broker.data / "meta.properties").read_text()
     with broker.running(written["time"] + PATIENCE_S):

@@ -71,7 +71,9 @@ def state(broker, topic, delay_topic):
     return broker.quorate("consume", topic, "--until-end").split(), described["waiting"]
 
 
-@pytest.mark.parametrize(("commit", "has_state"), [("857b1237", False), ("0a0a19cc", True)])
+@pytest.mark.parametrize(
+    ("commit", "has_state"), [("857b1237", False), ("0a0a19cc", True), ("b8ee0338", True)]
+)
 def test_acls_and_a_half_delivered_delay_topic_are_restored_and_continued(
     tmp_path, commit, has_state
 ):

@@ -17,7 +17,7 @@ from tests.live.cluster import Cluster, running
 from tests.live.conftest import Command
 from tests.live.load import IMPATIENT, PATIENCE_S, Load, check_exactly_once, loading, read_all
 from tests.live.waiting import wait_for
-from tests.releases import LAST_LEVEL, last_release
+from tests.releases import BELOW_TOP_LEVEL, RELEASES, Release, released_code
 
 pytestmark = pytest.mark.live
 
@@ -25,10 +25,15 @@ BROKERS = (1, 2, 3)
 PARTITIONS = 6
 
 
+@pytest.fixture(params=sorted({BELOW_TOP_LEVEL, RELEASES[-1]}), ids=lambda each: each.commit)
+def release(request: pytest.FixtureRequest) -> Release:
+    return request.param
+
+
 @pytest.fixture
-def former(tmp_path: Path) -> Mapping[str, str]:
+def former(release: Release, tmp_path: Path) -> Mapping[str, str]:
     """The environment in which Python finds the former release."""
-    code = last_release(tmp_path / "former")
+    code = released_code(release.commit, tmp_path / "former")
     return {"PYTHONPATH": python_path(code), "PYTHONSAFEPATH": "1", "QUORATE_COMPILED": "0"}
 
 
@@ -105,9 +110,32 @@ def contents(directory: Path) -> dict[Path, bytes]:
     return {path: path.read_bytes() for path in directory.rglob("*") if path.is_file()}
 
 
+def raise_the_level(release, former, cluster, operator, load, quorate):
+    """Broker 3 runs the former release. Afterwards it cannot go back."""
+    data = cluster.brokers[3].config.with_name("data")
+    for asked in cluster.bootstrap.split(","):
+        early = quorate("cluster", "upgrade", "--bootstrap", asked)
+        assert early.code != 0 and "not supported by these brokers" in early.err
+
+    operator.replace(3)
+    said = quorate.succeeds("cluster", "upgrade")
+    assert f"feature level {LEVEL_MAX} now, before {release.level}" in said
+    load.wait_for_progress("after the upgrade", PARTITIONS)
+
+    cluster.kill(3)
+    before = contents(data)
+    cluster.start(3, former)
+    wait_for(lambda: cluster.own(3).poll() is not None, 60, "the last release to refuse")
+    assert "format.version is" in cluster.brokers[3].log.read_text()[-1000:], "it says why"
+    assert contents(data) == before
+    cluster.keep_up(3)
+    cluster.wait_ready()
+    operator.payments.pay()
+
+
 @pytest.mark.guard
 def test_a_cluster_is_upgraded_under_load_and_goes_back_before_that_is_final(
-    cluster: Cluster, former: Mapping[str, str], quorate: Command
+    cluster: Cluster, release: Release, former: Mapping[str, str], quorate: Command
 ) -> None:
     quorate.succeeds("topic", "create", "orders", "-p", str(PARTITIONS), "-r", "3")
     quorate.succeeds("topic", "create", "payments", "-p", "1", "-r", "3")
@@ -116,26 +144,12 @@ def test_a_cluster_is_upgraded_under_load_and_goes_back_before_that_is_final(
         operator = Operator(cluster, load)
         for broker in BROKERS:
             operator.replace(broker)
-        assert read_properties(OsFileSystem(data)).format_version == directory_version(LAST_LEVEL)
+        assert read_properties(OsFileSystem(data)).format_version == directory_version(
+            release.level
+        )
 
         operator.replace(3, former)
-        for asked in cluster.bootstrap.split(","):
-            early = quorate("cluster", "upgrade", "--bootstrap", asked)
-            assert early.code != 0 and "not supported by these brokers" in early.err
-
-        operator.replace(3)
-        said = quorate.succeeds("cluster", "upgrade")
-        assert f"feature level {LEVEL_MAX} now, before {LAST_LEVEL}" in said
-        load.wait_for_progress("after the upgrade", PARTITIONS)
-
-        cluster.kill(3)
-        before = contents(data)
-        cluster.start(3, former)
-        wait_for(lambda: cluster.own(3).poll() is not None, 60, "the last release to refuse")
-        assert "format.version is" in cluster.brokers[3].log.read_text()[-1000:], "it says why"
-        assert contents(data) == before
-        cluster.keep_up(3)
-        cluster.wait_ready()
-        operator.payments.pay()
+        if release.level < LEVEL_MAX:
+            raise_the_level(release, former, cluster, operator, load, quorate)
     operator.payments.check()
     check_exactly_once(load, read_all(cluster, "orders", PARTITIONS))

@@ -9,6 +9,7 @@ import tarfile
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from metadata.cluster.feature_levels import LEVEL_MAX
 from tests.archives import extract
 
 ROOT = Path(__file__).resolve().parent.parent.parent
@@ -30,7 +31,8 @@ RELEASES = (
     Release("0.4.0", "0a0a19cc", 9),
     Release("0.5.0", "b8ee0338", 10),
 )
-LAST_LEVEL = RELEASES[-1].level
+BELOW_TOP_LEVEL = [each for each in RELEASES if each.level < LEVEL_MAX][-1]
+"""The last release after which `quorate cluster upgrade` has something to do."""
 
 
 def check_out(commit: str, directory: Path) -> Path:
