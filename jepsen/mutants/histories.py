@@ -9,6 +9,8 @@ from jepsen.mutants.table import Patch, mutant
 from metadata.cluster import decisions
 from metadata.cluster.decisions import recoveries
 from partitions.broker import broker
+from partitions.coordinators.transactions.coordinator import TransactionCoordinator
+from partitions.errors import ErrorCode
 from partitions.recover import restoring
 from partitions.replicas.manager import ReplicaManager
 from raftlog.core import divergence
@@ -39,6 +41,14 @@ def restore_without_new_terms(patch: Patch) -> None:
 
     whole = restoring.restore
     patch.setattr(restoring, "restore", restore)
+
+
+@mutant()
+def answer_a_commit_before_its_markers(patch: Patch) -> None:
+    """Plant a bug: EndTxn is answered before the markers are written, so a restore can abort it."""
+    patch.setattr(
+        TransactionCoordinator, "after_commit_markers", lambda _, name, done: done(ErrorCode.NONE)
+    )
 
 
 @mutant()

@@ -15,6 +15,7 @@ from typing import Final, NamedTuple
 from jepsen.simulated.mistakes import until
 from jepsen.simulated.starts import any_call
 from jepsen.simulated.swarm.findings import Findings
+from partitions.api.transactions import end_txn
 from partitions.broker.rewound import START_AGAIN
 from partitions.client import ClientError
 from partitions.records import Record, build_batch
@@ -31,6 +32,7 @@ from partitions.testing.copies import (
 )
 from partitions.testing.network import US
 from partitions.testing.reading import visible
+from partitions.testing.transactions import TransactionalProducer
 from raftlog.errors import CorruptLog
 from raftlog.testing.disk import PowerCut, VirtualDisk
 
@@ -119,6 +121,10 @@ class RestoreDraw(NamedTuple):
     down: int = 0
     """The broker with this node id is stopped before the first disk snapshot is taken. 0 means that
     all keep running."""
+    producers: int = 0
+    """The number of transactional producers that keep committing until the first snapshot."""
+    gap_us: int = 2 * US
+    """The upper limit of the pause before each snapshot."""
 
     @classmethod
     def draw(cls, random: Random) -> RestoreDraw:
@@ -137,6 +143,8 @@ class RestoreDraw(NamedTuple):
             is_prepared=random.random() < 0.5,
             voters=random.choice((3, brokers)),
             down=random.choice((0, 0, random.choice(order))),
+            producers=random.choice((0, 1, 4)),
+            gap_us=random.choice((1, 2 * US)),
         )
 
 
@@ -146,8 +154,8 @@ class RestoreScript(_Story):
 
     If the operator runs `quorate cluster recover --restored-as` first, all brokers must run in the
     end, with equal replicas. If not, brokers may exit with a message that names this command, and
-    those that keep running must have equal replicas. Either way, no write may be lost that was
-    acknowledged before the first snapshot or after the restore.
+    those that keep running must have equal replicas. Either way, no write or transaction may be
+    lost that was acknowledged before the first snapshot or after the restore.
     """
 
     def __init__(
@@ -159,6 +167,7 @@ class RestoreScript(_Story):
         )
         super().__init__(cluster, random)
         self._draw = draw
+        self._snapshots: dict[int, VirtualDisk] = {}
 
     def run(self, findings: Findings) -> None:
         """Restore a simulated cluster from disk snapshots, and raise Violation if it loses a write,
@@ -169,7 +178,8 @@ class RestoreScript(_Story):
 
     async def _story(self) -> None:
         await self._begin({"segment.bytes": "1024"})
-        for node, disk in (await self._take_snapshots()).items():
+        await self._take_snapshots()
+        for node, disk in self._snapshots.items():
             broker = self.cluster.brokers[node]
             if broker.running:
                 broker.kill()
@@ -184,18 +194,51 @@ class RestoreScript(_Story):
         await self._start()
         await self._check_unannounced()
 
-    async def _take_snapshots(self) -> dict[int, VirtualDisk]:
-        draw, cluster, snapshots = self._draw, self.cluster, {}
+    async def _take_snapshots(self) -> None:
+        draw, cluster = self._draw, self.cluster
+        producers = [cluster.transactional_producer(f"p{n}") for n in range(draw.producers)]
+        for producer in producers:
+            await producer.start()
         if draw.down:
             await cluster.brokers[draw.down].stop()
+        committing = [cluster.spawn(self._keep_committing(each)) for each in producers[1:]]
+        for producer in producers[:1]:  # The first snapshot may follow this commit at once.
+            await self._commit(producer)
         for node, events in zip(draw.order, ((), *draw.between), strict=True):
             for event in events:
                 with suppress(ClientError):
                     await self._events(node)[event]()
-            await cluster.sleep(self._random.randrange(2 * US))
+            await cluster.sleep(self._random.randrange(draw.gap_us))
             random = Random(self._random.random())
-            snapshots[node] = cluster.brokers[node].disk.copy(random, frozen=draw.is_frozen)
-        return snapshots
+            self._snapshots[node] = cluster.brokers[node].disk.copy(random, frozen=draw.is_frozen)
+        for task in committing:
+            await task
+
+    async def _keep_committing(self, producer: TransactionalProducer) -> None:
+        with suppress(ClientError):
+            while not self._snapshots:
+                await self._commit(producer)
+
+    async def _commit(self, producer: TransactionalProducer) -> None:
+        """Write to all partitions in one transaction, and note what a restore must keep of it."""
+        written: dict[RecordId, bytes] = {}
+        for number in range(PARTITIONS):
+            value = self._random.randbytes(40)
+            batch = build_batch(
+                [Record(value=value)],
+                base_timestamp=producer.network.wall_ms(),
+                producer_id=producer.identity.producer_id,
+                producer_epoch=producer.identity.epoch,
+                base_sequence=0,
+                transactional=True,
+            )
+            await producer.add([(TOPIC, number)])
+            written[TOPIC, number, await producer.produce(TOPIC, number, bytes(batch))] = value
+        # At this time, a commit is acknowledged even without its markers.
+        timeout_us = self.cluster.reactor.now_us() + end_txn.TIMEOUT_US
+        await producer.end(commits=True)
+        if not self._snapshots and self.cluster.reactor.now_us() < timeout_us:
+            self._promised |= written
 
     def _events(self, node: int) -> dict[str, Callable[[], Awaitable[None]]]:
         cluster, client = self.cluster, self.cluster.client()

@@ -1,5 +1,9 @@
-"""Handles EndTxn (26), which commits or aborts a transaction. It responds once the decision is
-durable in the coordinator's log."""
+"""Handles EndTxn (26), which commits or aborts a transaction.
+
+An abort is answered when the decision is durable in the coordinator's log. A commit also waits for
+its markers: a restore from snapshots aborts a transaction in each partition that lacks its marker.
+If markers are still missing at the timeout, the response reports the decision.
+"""
 
 from __future__ import annotations
 
@@ -32,13 +36,19 @@ def handle(
     body = _Response(error_code=OPEN.value)
     gather: Gather[_Response] = Gather()
 
-    def done(error: ErrorCode, producer: Producer) -> None:
-        error = shown(error, context.api_version, ABORTABLE_VERSION, FENCED_VERSION)
-        body.error_code = error.value
+    def decided(error: ErrorCode, producer: Producer) -> None:
         body.producer_id, body.producer_epoch = producer
+        if error is ErrorCode.NONE:
+            body.error_code = error.value
+            coordinator.after_commit_markers(name, guarded(context, done))
+        else:
+            done(error)
+
+    def done(error: ErrorCode) -> None:
+        body.error_code = shown(error, context.api_version, ABORTABLE_VERSION, FENCED_VERSION).value
         gather.arrived()
 
     gather.expect()
     producer = Producer(request.producer_id, request.producer_epoch)
-    coordinator.end(name, producer, request.committed, version, guarded(context, done))
+    coordinator.end(name, producer, request.committed, version, guarded(context, decided))
     return gather.start(body, services.timeouts, context.received_us + TIMEOUT_US)

@@ -7,9 +7,10 @@ transaction's status and partitions.
     Empty -> Ongoing -> PrepareCommit -> CompleteCommit -> Ongoing -> ...
                     `-> PrepareAbort  -> CompleteAbort  -'
 
-- A transaction is decided when its Prepare record is committed. The client is answered then.
+- A transaction is decided when its Prepare record is committed. An abort is answered then.
 - The coordinator then sends a marker to the leader of every partition of the transaction
   (`markers`), and retries until all are written. After a failover the next coordinator does that.
+  A commit is answered when its markers are committed, or after some seconds without them.
 - Requests for the next transaction wait for the markers (`request_queues`), instead of being
   refused until the client has retried often enough.
 - The leader of a partition asks the coordinator whether a producer's first records are part of an

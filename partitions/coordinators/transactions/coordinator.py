@@ -126,6 +126,8 @@ class TransactionCoordinator(PartitionCoordinator):
         self._finished: dict[str, Transaction] = {}
         """These transactions have all their markers, but their Complete record is not committed
         yet."""
+        self._awaiting_markers: dict[str, list[Done]] = {}
+        """The callbacks of `after_commit_markers`, by transactional id."""
         self._unfinished: list[tuple[str, Transaction]] = []
         """These loaded transactions are still open or still need markers. They are resumed when the
         coordinator becomes active."""
@@ -178,6 +180,9 @@ class TransactionCoordinator(PartitionCoordinator):
     def _drop(self) -> None:
         self._timers.clear()
         self._queues.close()
+        while self._awaiting_markers:
+            for done in self._awaiting_markers.popitem()[1]:
+                done(ErrorCode.NOT_COORDINATOR)
 
     # --- the state
 
@@ -218,9 +223,9 @@ class TransactionCoordinator(PartitionCoordinator):
             if error is ErrorCode.NONE:
                 self._finished.pop(name, None)
                 self._outdated.discard(name)
-            # A committed Prepare record decides the transaction, so the client need not wait for
-            # the markers. They must not be sent earlier: the decision could still be lost.
             done(error)
+            # The markers must not be sent before the Prepare record is committed: the decision
+            # could still be lost.
             if error is ErrorCode.NONE and value.is_ending:
                 self._send_markers(name, value)
                 return
@@ -259,6 +264,8 @@ class TransactionCoordinator(PartitionCoordinator):
         """
         finished = self._finished[name] = transaction.finish(known, self._reactor.wall_ms())
         self._write_finished(name, finished)
+        for done in self._awaiting_markers.pop(name, ()):
+            done(ErrorCode.NONE)
         self._queues.release(name)
 
     def _write_finished(self, name: str, finished: Transaction) -> None:
@@ -489,6 +496,18 @@ class TransactionCoordinator(PartitionCoordinator):
                 self._with_fresh_id(name, known, change, done)
 
         self._queues.enter(name, run, lambda error: done(error, NO_PRODUCER))
+
+    def after_commit_markers(self, name: str, done: Done) -> None:
+        """Call `done` once no commit marker of the transactional id is missing, maybe at once.
+
+        If the coordinator closes first, `done` gets NOT_COORDINATOR. The client then repeats its
+        request at the next coordinator, where it waits for the markers too.
+        """
+        known = self.get(name)
+        if known is None or known.status is not TransactionStatus.PREPARE_COMMIT:
+            done(ErrorCode.NONE)
+        else:
+            self._awaiting_markers.setdefault(name, []).append(done)
 
     # --- expiry
 

@@ -95,6 +95,7 @@ STORIES = {
     "restore-without-new-terms": RestoreDraw(between=((), ("restart", "write"))),
     "reuse-forgotten-group-ids": RestoreDraw(between=((), ("topic",))),
     "trust-committed-entries": RestoreDraw(between=((), ("trim",))),
+    "answer-a-commit-before-its-markers": RestoreDraw(between=((), ()), producers=4, gap_us=1),
 }
 
 

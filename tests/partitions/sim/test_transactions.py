@@ -12,16 +12,21 @@ from typing import Any
 
 import pytest
 
+from partitions.api.transactions import end_txn
 from partitions.client import ClientError
+from partitions.coordinators.transactions.markers import MarkerWriter
+from partitions.errors import ErrorCode
 from partitions.internal_topics import TRANSACTION_STATE
 from partitions.records import Record, build_batch
 from partitions.testing import SimCluster, SimConsumer
+from partitions.testing.reading import visible
 from partitions.testing.transactions import SimCommitter, TransactionalProducer
 from raftlog.testing.network import PERFECT
 
 TOPIC = "words"
 LATE_US = 3_000_000
 """Longer than clients wait for a response."""
+NOT_LEADER = ErrorCode.NOT_LEADER_OR_FOLLOWER
 ONE_PARTITION = {"transaction.state.log.num.partitions": "1"}
 
 
@@ -165,6 +170,34 @@ def test_a_late_write_is_not_added_to_the_next_transaction(version: int) -> None
         return await world.committed()
 
     assert world.cluster.run(story()) == {b"0", b"2"}
+
+
+@pytest.mark.parametrize("version", [1, 2])
+@pytest.mark.parametrize("outage", ["long", "short", "short, and the coordinator moves"])
+def test_a_commit_waits_some_seconds_for_its_markers(version, outage, monkeypatch):
+    world = World(version)
+    cluster = world.cluster
+
+    async def story():
+        await world.begin()
+        await world.write(0, b"paid")
+        with monkeypatch.context() as patch:
+            patch.setattr(MarkerWriter, "write", lambda *given: given[-1](NOT_LEADER))
+            ending = cluster.spawn(world.producer.end(commits=True))
+            await cluster.sleep(500_000)
+            if "moves" in outage:
+                await cluster.leader(TRANSACTION_STATE, 0).stop()
+            await cluster.sleep(500_000)
+            assert not ending.done
+            if outage == "long":
+                await cluster.sleep(end_txn.TIMEOUT_US)
+                assert ending.done
+        await ending
+        assert outage == "long" or len(await visible(cluster.client(), TOPIC)) == 1
+
+    if outage == "long":
+        world.producer.timeout_s = 30
+    cluster.run(story())
 
 
 def test_offsets_are_added_in_a_cluster_that_has_had_no_group() -> None:
