@@ -244,7 +244,9 @@ class Broker:
             address_of=peers.address_of,
             is_current=control.has_caught_up,
         )
-        self._reassignments = Reassignments(reactor, rpc, engine, manager, control.client)
+        self._reassignments = Reassignments(
+            reactor, rpc, engine, manager, control.client, self._isr
+        )
         serve_disk_reports(rpc, engine, manager, control.client)
         self.upkeep = LogUpkeep(
             settings=settings,

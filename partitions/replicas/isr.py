@@ -6,7 +6,7 @@ all brokers.
 A follower leaves the ISR when it is not reliable (`reliability`). It lags too much if it lacks an
 entry that was committed `replica.lag.time.max.ms` ago, or any committed entry if it has just
 reconnected. It enters again only when it has caught up, so a follower that is always near the limit
-does not flap.
+does not flap. A learner is in sync when Raft would make it a voter.
 
 The write path does no work for this. A periodic check visits the Raft groups that are awake, which
 is enough because a leader hibernates only when its connected followers have everything. Hibernating
@@ -78,7 +78,7 @@ class IsrTracker:
         self._connected_us: dict[int, int] = {}
         self._looked_us = self._looked_before_us = self._pause_us = 0
         self._task = PeriodicTask(engine.reactor, "in-sync replicas", self._look)
-        self._sweep = Sweep(engine.reactor, "in-sync replicas", self._visit, self._look_later)
+        self._sweep = Sweep(engine.reactor, "in-sync replicas", self.update, self._look_later)
 
     def start(self) -> None:
         """Begin to check the ISRs periodically."""
@@ -119,7 +119,7 @@ class IsrTracker:
             for follower, progress in group.node.progress.items():
                 if progress.match < index:
                     deadlines[follower.node] = [_Deadline(index, -1)]
-            self._visit(replica)
+            self.update(replica)
 
     def leadership(self, replica: PartitionReplica) -> None:
         """React to this broker gaining or losing a partition's leadership. A new leader computes
@@ -134,7 +134,7 @@ class IsrTracker:
                 for follower in node.progress
                 if now_us - self._connected_us.get(follower.node, now_us) < self._lag_max_us
             }
-            self._visit(replica)
+            self.update(replica)
 
     def _look(self) -> None:
         self._looked_before_us, self._looked_us = self._looked_us, self._engine.reactor.now_us()
@@ -160,7 +160,8 @@ class IsrTracker:
     def _look_later(self) -> None:
         self._task.after(self._pause_us)
 
-    def _visit(self, replica: PartitionReplica) -> None:
+    def update(self, replica: PartitionReplica) -> None:
+        """Compute and publish the ISR of a partition, if this broker leads it."""
         if not replica.is_leader:
             return
         group = replica.group_handle
@@ -190,8 +191,9 @@ class IsrTracker:
         own = deadlines.get(follower.node, [])
         was_outside = follower.node in self._notices.table.out_of_sync(group.id)
         has_returned = self._connected_us.get(follower.node, 0) > self._looked_before_us
-        is_learner = follower in group.node.configuration.learners
-        if was_outside or is_learner or (has_returned and not own):
+        if follower in group.node.configuration.learners:
+            own, is_inside = [], group.node.caught_up(follower)
+        elif was_outside or (has_returned and not own):
             # A new leader's `caught_up_us` may stem from before it knew what is committed.
             own = [each for each in own[:1] if each.entry > progress.match]
             is_inside = not own and self._has_caught_up(progress, now_us)

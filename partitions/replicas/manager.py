@@ -531,7 +531,7 @@ class ReplicaManager:
             return  # an outdated image may have a replica that was deleted before the restart
         if group in self._removing or not self._turns.admits(group):
             return
-        config = self._config(image, topic.name)
+        config = with_reachable_minimum(self._config(image, topic.name), partition)
         creation = Creation(topic.topic_id, topic.name, number, partition.initial_voters)
         for offsets in restored_offsets(config.remote_log_restore_offsets)[number : number + 1]:
             creation = creation._replace(restored=offsets)
@@ -600,6 +600,8 @@ class ReplicaManager:
         creation = Creation.decode(wal.creation(group))._replace(joined_after=wal.term(group) - 1)
         hard_state = self._engine.restart_group(group, creation.encode())
         config = self._config(self._image(), creation.topic)
+        if (found := self._image().group(group)) is not None:
+            config = with_reachable_minimum(config, found[2])
         self._create(group, PostponedReplica(creation, config, hard_state))
 
     def _reassigned(self, group: int, partition: Partition) -> None:
@@ -782,9 +784,10 @@ class ReplicaManager:
         known = image.topic(topic)
         if known is None:
             return
-        config = self._config(image, topic)
-        log_config = self._log_config(config)
+        of_topic = self._config(image, topic)
+        log_config = self._log_config(of_topic)
         for partition in known.partitions:
+            config = with_reachable_minimum(of_topic, partition)
             postponed = self.postponed.get(partition.group)
             if postponed is not None:
                 self.postponed[partition.group] = postponed._replace(config=config)
@@ -802,12 +805,11 @@ class ReplicaManager:
     # --- helpers
 
     def min_insync(self, image: MetadataImage, topic: str) -> int:
-        """Return the `min.insync.replicas` in force, also of a topic without a replica here."""
+        """Return a topic's setting `min.insync.replicas`, also if it has no replica here."""
         return self._config(image, topic).min_insync_replicas
 
     def _config(self, image: MetadataImage, topic: str) -> TopicConfig:
-        config = topic_config(image.topic_config(topic), self._layers(), topic)
-        return with_reachable_minimum(config, image.topic(topic))
+        return topic_config(image.topic_config(topic), self._layers(), topic)
 
     def _log_config(self, config: TopicConfig) -> LogConfig:
         return _log_config(config, self._settings.producer_expiration_ms, self._segment_bytes_max)

@@ -15,7 +15,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Protocol
 
-from metadata.cluster.image import Topic
+from metadata.cluster.image import Partition
 from metadata.settings import TopicConfig
 from partitions.errors import ErrorCode, KafkaError
 from raftlog.engine import Group
@@ -26,18 +26,20 @@ LAG_TIME_US = 30_000_000
 """The default of `replica.lag.time.max.ms`, which limits the wait for a replica."""
 
 
-def with_reachable_minimum(config: TopicConfig, topic: Topic | None) -> TopicConfig:
-    """Return the settings with `min.insync.replicas` lowered to the replication factor, so that
-    a higher value means all replicas, as in Kafka. During a reassignment, the former replicas
-    count."""
-    if topic is None:
+def reachable_minimum(minimum: int, partition: Partition) -> int:
+    """Return `min.insync.replicas`, lowered to the partition's number of replicas as in Kafka.
+
+    During a reassignment, the smaller of the old and the new number counts.
+    """
+    return min(minimum, len(partition.replicas), len(partition.former or partition.replicas))
+
+
+def with_reachable_minimum(config: TopicConfig, partition: Partition) -> TopicConfig:
+    """Return a topic's settings as they apply to one of its partitions."""
+    minimum = reachable_minimum(config.min_insync_replicas, partition)
+    if minimum == config.min_insync_replicas:
         return config
-    factor = 1
-    for partition in topic.partitions:
-        factor = max(factor, len(partition.former or partition.replicas))
-        if factor >= config.min_insync_replicas:
-            return config
-    return replace(config, min_insync_replicas=factor)
+    return replace(config, min_insync_replicas=minimum)
 
 
 class Isr(Protocol):

@@ -30,6 +30,7 @@ from metadata.quorum.client import ControllerClient
 from metadata.quorum.controller_operations import SETTLE
 from metadata.quorum.position import CatchUps
 from metadata.rpc import OnAnswer, Rpc, RpcAnswer
+from partitions.replicas.isr import IsrTracker
 from partitions.replicas.manager import ReplicaManager
 from partitions.replicas.preferred_leaders import obstacle
 from partitions.replicas.replica import PartitionReplica
@@ -86,7 +87,9 @@ class Reassignments:
         engine: Engine,
         manager: ReplicaManager,
         client: ControllerClient,
+        isr: IsrTracker,
     ) -> None:
+        self.isr = isr
         self.reactor = reactor
         self.rpc = rpc
         self.engine = engine
@@ -153,8 +156,13 @@ class _Move:
         self._joined: set[ReplicaId] = set()
         """The brokers of these replicas, which the reassignment is to add to the Raft group, have
         confirmed that they have created them."""
+        # A new voter must be in the ISR when it replaces an old one, or writes that need all
+        # replicas would be refused until the next periodic check.
         self._steps = Reconfiguration(
-            shared.reactor, lambda: replica.group_handle, self._has_members
+            shared.reactor,
+            lambda: replica.group_handle,
+            self._has_members,
+            before_change=partial(shared.isr.update, replica),
         )
         self._task.run()
 

@@ -17,6 +17,7 @@ from metadata.cluster.image import MetadataImage
 from metadata.quorum.groups import STORE_GROUP
 from metadata.rpc import UNREACHABLE, UNSUPPORTED, OnAnswer, Rpc, RpcAnswer
 from partitions.replicas.expected import expected_replicas
+from partitions.replicas.min_insync import reachable_minimum
 from partitions.replicas.reliability import find_flaw
 from raftlog.cbor_schema import Int, Items, tuple_of
 from raftlog.engine import Engine, Group
@@ -213,7 +214,12 @@ class Redundancy:
     def _minimums(self, image: MetadataImage) -> Callable[[int], int]:
         """Return a function for a group's `min.insync.replicas`, which looks a topic up once."""
         of_topic = cache(partial(self._min_insync, image))
-        return lambda group: of_topic(found[0].name) if (found := image.group(group)) else 0
+
+        def minimum(group: int) -> int:
+            found = image.group(group)
+            return reachable_minimum(of_topic(found[0].name), found[2]) if found else 0
+
+        return minimum
 
     def _takes_writes(self, node: int, group: Group) -> bool:
         """Return whether broker `node` could take writes as the Raft group's leader. A nearly full

@@ -118,15 +118,17 @@ class Reconfiguration:
         *,
         is_current: Callable[[], bool] = lambda: True,
         is_move: bool = True,
+        before_change: Callable[[], None] = lambda: None,
     ) -> None:
         """`group()` returns the Raft group to reconfigure, and may raise GroupOffline. `on_done` is
         called when its members are the wanted ones.
 
         No change is proposed unless `is_current()` confirms that the wanted members are up to date:
         a node that replays its metadata log goes through all member lists that the group ever had.
-        For `is_move`, see `next_step`.
+        For `is_move`, see `next_step`. `before_change` runs right before each change is proposed.
         """
         self._is_move = is_move
+        self._before_change = before_change
         self._is_current = is_current
         self._reactor = reactor
         self._group = group
@@ -166,6 +168,7 @@ class Reconfiguration:
         step = next_step(node, sorted(self._wanted), sorted(self._observers), is_move=self._is_move)
         if step is not None and step != self._impossible and self._is_current():
             self._backoff.reset()
+            self._before_change()
             refusal = group.try_change(step.voters, step.learners)
             if isinstance(refusal, Misconfigured):  # other refusals pass with time
                 self._impossible = step

@@ -111,6 +111,52 @@ def test_a_minimum_above_the_replication_factor_means_all_replicas() -> None:
     cluster.run(story())
 
 
+MOVES = {
+    "a follower": ([1, 2, 3], [1, 2, 4]),
+    "the leader": ([1, 2, 3], [4, 2, 3]),
+    "all": ([1, 2], [3, 4]),
+    "more": ([1, 2], [1, 3, 4]),
+    "fewer": ([1, 2, 3], [1, 4]),
+}
+
+
+def refusals_during_a_move(before, after):
+    """One partition has moved already, so the topic's partitions may differ in their replicas."""
+    cluster = SimCluster(1, 4, whole_trace=False)
+    cluster.start()
+    client, errors = cluster.client(), []
+
+    def has_settled() -> bool:
+        topics = [each.broker.metadata.image.topic(TOPIC) for each in cluster.running()]
+        return not any(partition.former for topic in topics for partition in topic.partitions)
+
+    async def story() -> None:
+        await cluster.all_alive()
+        await client.create_topic(TOPIC, 2, len(before), {"min.insync.replicas": "3"})
+        await client.reassign(TOPIC, 0, before)
+        await client.reassign(TOPIC, 1, after)
+        await cluster.sleep(5 * SECOND_US)
+        assert has_settled()
+        moving = cluster.spawn(client.reassign(TOPIC, 0, after))
+        for _ in range(1000):
+            try:
+                if cluster.leader(TOPIC, 0) is not None:
+                    offer(cluster, lambda outcome: errors.append(outcome.error))
+            except KafkaError as error:
+                errors.append(error.code)
+            await cluster.sleep(1000)
+        await moving
+        assert has_settled() and errors.count(ErrorCode.NONE) > 500
+
+    cluster.run(story())
+    return set(errors) - {ErrorCode.NONE, ErrorCode.NOT_LEADER_OR_FOLLOWER}
+
+
+@pytest.mark.parametrize("move", MOVES)
+def test_a_move_between_healthy_brokers_lacks_no_replicas(move) -> None:
+    assert not refusals_during_a_move(*MOVES[move])
+
+
 def test_waiting_for_a_replica_that_does_not_come_costs_little() -> None:
     """Clients try again and again, and each time somebody waits."""
     cluster, client = started(7)

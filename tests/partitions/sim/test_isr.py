@@ -134,8 +134,8 @@ def test_a_follower_that_is_always_a_little_behind_stays_inside():
 
 
 def test_idle_partitions_are_not_visited(monkeypatch):
-    visits, visit = [], IsrTracker._visit
-    monkeypatch.setattr(IsrTracker, "_visit", lambda *given: visits.append(visit(*given)))
+    visits, visit = [], IsrTracker.update
+    monkeypatch.setattr(IsrTracker, "update", lambda *given: visits.append(visit(*given)))
     scene = Scene()
     before = len(visits)
     scene.wait(10 * US)
