@@ -20,6 +20,7 @@ class HealthCause(Enum):
     SHARED_ADDRESS = "shared_address"
     RACK = "majority_in_one_rack"
     CERTIFICATE = "certificate_expires"
+    CERTIFICATE_REFUSED = "certificate_refused"
     FORMER_ADDRESS = "former_address"
     STALE_DIRECTORY = "old_copy"  # the released spelling
     MOVE = "move_stuck"

@@ -20,7 +20,7 @@ from raftlog.host.mesh import node_uri
 
 
 def issue(
-    authority: trustme.CA, *nodes: int, name: str = "broker", uri: str = ""
+    authority: trustme.CA, *nodes: int, name: str = "broker", uri: str = "", usages=()
 ) -> trustme.LeafCert:
     """A certificate for these node ids, or with another URI, on this machine."""
     ca = x509.load_pem_x509_certificate(authority.cert_pem.bytes())
@@ -30,7 +30,7 @@ def issue(
     now = datetime.now(UTC)
     uris = [x509.UniformResourceIdentifier(each) for each in [*map(node_uri, nodes), uri] if each]
     here = [x509.DNSName("localhost"), x509.IPAddress(ip_address("127.0.0.1"))]
-    certificate = (
+    builder = (
         x509.CertificateBuilder()
         .subject_name(x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, name)]))
         .issuer_name(ca.subject)
@@ -39,7 +39,9 @@ def issue(
         .not_valid_before(now - timedelta(days=1))
         .not_valid_after(now + timedelta(days=365))
         .add_extension(x509.SubjectAlternativeName([*uris, *here]), critical=False)
-        .sign(signer, SHA256())
     )
+    if usages:
+        builder = builder.add_extension(x509.ExtendedKeyUsage(usages), critical=False)
+    certificate = builder.sign(signer, SHA256())
     pem = key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
     return trustme.LeafCert(pem, certificate.public_bytes(Encoding.PEM), [])

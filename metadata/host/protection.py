@@ -11,7 +11,7 @@ from __future__ import annotations
 import os
 import socket
 import ssl
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import NoReturn
@@ -77,8 +77,10 @@ class Protection:
         made.peer_secret, made.is_member, made.tls = peer_secret or secret, True, tls
         if tls is not None:
             others = ssl.CERT_OPTIONAL if tls.trusted_ca_file else ssl.CERT_NONE
-            made.accepting = _accepting(tls, others)
-            made.dialling = TlsContext(_options(tls), ssl.CERT_REQUIRED, server=False)
+            made.accepting = _accepting(tls, others, check_peer=made.check)
+            made.dialling = TlsContext(
+                _options(tls), ssl.CERT_REQUIRED, server=False, check_peer=made.check
+            )
             made.required, made._names_users = not tls.optional, tls.client_cert_auth
         return made
 
@@ -209,7 +211,12 @@ def etcd_context(tls: Tls) -> TlsContext:
     return _accepting(tls, ssl.CERT_NONE, HTTP_VERSIONS)
 
 
-def _accepting(tls: Tls, others: ssl.VerifyMode, alpn: Sequence[str] = ()) -> TlsContext:
+def _accepting(
+    tls: Tls,
+    others: ssl.VerifyMode,
+    alpn: Sequence[str] = (),
+    check_peer: Callable[[TlsSession], None] | None = None,
+) -> TlsContext:
     """Create a server's TLS context. `others` is how peers are verified unless `client_cert_auth`
     is set."""
     if not tls.cert_file:
@@ -217,7 +224,7 @@ def _accepting(tls: Tls, others: ssl.VerifyMode, alpn: Sequence[str] = ()) -> Tl
     if tls.client_cert_auth and not tls.trusted_ca_file:
         raise Misconfigured("client_cert_auth needs the CAs of clients: give trusted_ca_file")
     verification = ssl.CERT_REQUIRED if tls.client_cert_auth else others
-    return TlsContext(_options(tls), verification, alpn=alpn)
+    return TlsContext(_options(tls), verification, alpn=alpn, check_peer=check_peer)
 
 
 def _absolute(tls: Tls) -> Tls:

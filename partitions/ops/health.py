@@ -32,6 +32,8 @@ class CertificateExpiry(NamedTuple):
     """This is the earliest expiry in the listener's own certificate chain, or None without one."""
     trusted: int | None
     """This is the earliest expiry among the certificates that the listener trusts, or None."""
+    problem: str = ""
+    """Why renewed files are not in use, if there are any."""
 
 
 class Readiness(NamedTuple):

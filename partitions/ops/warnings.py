@@ -43,12 +43,15 @@ def of_idle_delays(topics: Iterable[str]) -> Iterator[HealthWarning]:
 def of_certificates(
     node: int, ports: Iterable[CertificateExpiry], now_s: float
 ) -> Iterator[HealthWarning]:
-    """Warn about TLS certificates that have expired or expire soon.
+    """Warn about TLS certificates that have expired, expire soon, or could not be renewed.
 
     Listeners usually share certificates, so those with the same expiry date share one warning.
     """
     listeners: dict[tuple[str, str], list[str]] = {}
     for port in ports:
+        if port.problem:
+            text = f"broker {node}: the former certificate stays in use; correct {port.problem}"
+            yield HealthWarning(HealthCause.CERTIFICATE_REFUSED, text)
         for what, end_s in (("the certificate", port.own), ("a trusted certificate", port.trusted)):
             if end_s is not None and end_s <= now_s + EXPIRES_SOON.total_seconds():
                 verb = "has expired" if end_s <= now_s else "expires"

@@ -1,7 +1,7 @@
 """Builds the TLS context of a listener or client from PEM files and texts, and reloads it.
 
-When the files have changed, new connections get a new context, and established ones keep theirs. A
-broken file is logged once, and the previous context stays in use.
+When the files have changed, new connections get a new context, and established ones keep theirs.
+If a file is broken, or peers would refuse its certificate, the previous context stays in use.
 """
 
 from __future__ import annotations
@@ -18,8 +18,9 @@ import trio
 
 from raftlog import system
 from raftlog.engine.network.certificates import EXPIRES_SOON, parse_certificate
-from raftlog.errors import Misconfigured
+from raftlog.errors import Misconfigured, PeerFault
 from raftlog.host.threads import in_thread
+from raftlog.host.tls_session import TlsSession
 from raftlog.logs import get_logger
 
 log = get_logger()
@@ -34,6 +35,8 @@ _MODERN: Final = (
     "TLS_CHACHA20_POLY1305_SHA256",
 )
 """These are the cipher suites of TLS 1.3."""
+_HANDSHAKE_TURNS: Final = 3
+"""The most times that either side of a TLS 1.2 or 1.3 handshake has to read."""
 _NEVER: Final = ":!aNULL:!eNULL"
 """This suffix of a cipher list excludes the suites without authentication or encryption."""
 _CERTIFICATE: Final = re.compile(
@@ -100,21 +103,26 @@ class TlsContext:
         server: bool = True,
         alpn: Sequence[str] = (),
         check_hostname: bool = False,
+        check_peer: Callable[[TlsSession], None] | None = None,
     ) -> None:
         """Build the context, or raise Misconfigured with the name of the faulty setting.
 
         `server` is true for accepted connections. `alpn` lists the protocols that clients can
         choose from. `check_hostname` is for clients, which then trust the system's CAs if they are
         given none; peers are identified by other names than their host's.
+
+        `check_peer` raises PeerFault for a certificate that peers would not accept from this side.
+        With it, a certificate that has passed this test is only replaced by one that passes too.
         """
         self._options, self._listener = options, options.listener
         self._check_hostname = check_hostname
         self._verification, self._server, self._alpn = verification, server, alpn
         self._material = self._read()
-        self._problem = ""
-        """This is the last logged error about key or certificate files that have changed and cannot
-        be used, or "" if there is none."""
-        self.current = self._make(self._material)
+        self.problem = ""
+        """Why the changed key or certificate files are not in use, or "" if they are."""
+        self.current = self._make(self._material, server, verification)
+        self._check_peer = check_peer
+        self._has_passed = not self._objection(self._material)
         self.expiry = self._expiry()
         """This says when the certificates of the current context expire."""
         self._has_warned = False
@@ -126,24 +134,51 @@ class TlsContext:
         try:
             material = self._read()
             if material == self._material:
-                self._problem = ""
+                self.problem = ""
                 self._check_expiry()
                 return
-            self.current, self._material = self._make(material), material
+            renewed = self._make(material, self._server, self._verification)
+            objection = self._objection(material)
+            if objection and self._has_passed:
+                self._refuse(self._own_name, f"peers would refuse the new certificate: {objection}")
+            self.current, self._material, self._has_passed = renewed, material, not objection
             self.expiry, self._has_warned = self._expiry(), False
             self._check_expiry()
         except Misconfigured as error:
-            if str(error) != self._problem:
-                self._problem = str(error)
-                log.error("the former certificate stays in use", reason=self._problem)
+            if str(error) != self.problem:
+                self.problem = str(error)
+                log.error("the former certificate stays in use", reason=self.problem)
         else:
-            self._problem = ""
+            self.problem = ""
             log.info("certificates were read again", listener=self._listener)
 
     @property
     def verifies(self) -> bool:
         """Whether connections request a certificate from the other side."""
         return self._verification != ssl.CERT_NONE
+
+    @property
+    def _own_name(self) -> str:
+        return " and ".join([each.name for each in self._options.own])
+
+    def _objection(self, material: _Material) -> str:
+        """Shake hands with ourselves in memory, and return why that fails, or "" if it works."""
+        if self._check_peer is None:
+            return ""
+        sides = [
+            TlsSession(self._make(material, server, ssl.CERT_REQUIRED), server=server)
+            for server in (False, True)
+        ]
+        data = b""
+        try:
+            for side in sides * _HANDSHAKE_TURNS:
+                side.shake_hands(data)
+                data = side.take_output()
+            for side in sides:
+                self._check_peer(side)
+        except PeerFault as error:
+            return str(error)
+        return ""
 
     def _refuse(self, name: str, problem: str) -> NoReturn:
         where = f" (listener {self._listener})" if self._listener else ""
@@ -166,10 +201,10 @@ class TlsContext:
 
     # --- contexts
 
-    def _make(self, material: _Material) -> ssl.SSLContext:
-        context = ssl.SSLContext(
-            ssl.PROTOCOL_TLS_SERVER if self._server else ssl.PROTOCOL_TLS_CLIENT
-        )
+    def _make(
+        self, material: _Material, server: bool, verification: ssl.VerifyMode
+    ) -> ssl.SSLContext:
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER if server else ssl.PROTOCOL_TLS_CLIENT)
         context.check_hostname = self._check_hostname
         self._set_versions(context)
         # without it, only self-signed certificates could be trusted
@@ -185,13 +220,13 @@ class TlsContext:
                     self._refuse(self._options.trusted.name, "it has no readable certificate")
         elif self._check_hostname:
             context.load_default_certs()
-        context.verify_mode = self._verification
+        context.verify_mode = verification
         if self._alpn:
             context.set_alpn_protocols(self._alpn)
         return context
 
     def _load_own(self, context: ssl.SSLContext, own: str) -> None:
-        name = " and ".join([each.name for each in self._options.own])
+        name = self._own_name
         certificate = _CERTIFICATE.search(own)
         if "PRIVATE KEY-----" not in own or certificate is None:
             self._refuse(name, "it needs a private key and its certificate, both in PEM format")

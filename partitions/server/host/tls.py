@@ -9,6 +9,7 @@ import socket
 import ssl
 from collections.abc import Sequence
 from datetime import datetime
+from functools import partial
 from typing import Any, Final, NoReturn
 
 from metadata.input.certificates import read_pem
@@ -53,10 +54,10 @@ class BrokerTls:
 
     def expiries(self) -> list[CertificateExpiry]:
         """Return when the certificates in use expire, with one entry for each port that has TLS."""
-        by_port = {each.expiry.listener: each.expiry for each in self._contexts()}
+        by_port = {each.expiry.listener: (each.expiry, each.problem) for each in self._contexts()}
         return [
-            CertificateExpiry(name, _seconds(own), _seconds(trusted))
-            for name, own, trusted in by_port.values()
+            CertificateExpiry(name, _seconds(own), _seconds(trusted), problem)
+            for (name, own, trusted), problem in by_port.values()
         ]
 
     def _contexts(self) -> list[TlsContext]:
@@ -109,8 +110,9 @@ class PeersTls:
         """Load the certificates of the peer listener, or raise Misconfigured."""
         self.required = settings.text("security.inter.broker.protocol") == "SSL"
         options = _options(settings, listener)
-        self.accepting = TlsContext(options, ssl.CERT_REQUIRED)
-        self.dialling = TlsContext(options, ssl.CERT_REQUIRED, server=False)
+        check = partial(check_node, node=settings.integer("node.id"))
+        self.accepting = TlsContext(options, ssl.CERT_REQUIRED, check_peer=check)
+        self.dialling = TlsContext(options, ssl.CERT_REQUIRED, server=False, check_peer=check)
 
     def context(self, *, server: bool) -> ssl.SSLContext:
         """Return the current TLS context for accepted connections if `server`, else for outgoing

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from random import Random
 
 from partitions.records import (
@@ -18,6 +19,7 @@ from partitions.storage.log.segment_times import SegmentTimes
 from partitions.storage.states.controls import encode_trim
 from partitions.storage.states.log_states import LogStates
 from raftlog.core import encode_configuration
+from raftlog.errors import CorruptLog
 from raftlog.storage import Checkpoint
 from raftlog.testing.disk import VirtualDisk
 from raftlog.types import (
@@ -265,7 +267,16 @@ def random_step(model: Modelled, random: Random) -> None:
     else:
         offset = random.randint(model.log.log_start_offset, model.last.offset)
         model.committed = model.last.index
-        model.log.apply_trim(offset, model.committed)
+        trim(model, offset)
+
+
+def trim(model, offset):
+    """As a replica does it, but without the background thread."""
+    model.log.apply_trim(offset, model.last.index)
+    if (check := model.log.trim_check) is not None:
+        with suppress(CorruptLog):
+            check.run()
+        model.log.trim_checked(check, model.last.index)
 
 
 def append_transaction(model: Modelled, random: Random) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import socket
 import ssl
 from datetime import UTC, datetime
@@ -16,15 +17,18 @@ from cryptography.hazmat.primitives.serialization import (
     PrivateFormat,
     load_pem_private_key,
 )
+from cryptography.x509.oid import ExtendedKeyUsageOID
 from structlog.testing import capture_logs
 
 from metadata.settings import BrokerSettings, InvalidSettings, load_settings
+from partitions.ops.warnings import of_certificates
 from partitions.security.authorizer import ANONYMOUS, Principal
 from partitions.server.host.tls import BrokerTls, ClientTls
 from raftlog.engine.network.certificates import EXPIRES_SOON
 from raftlog.errors import Misconfigured, PeerFault
 from raftlog.host.tls_context import openssl_name
 from raftlog.host.tls_socket import TlsSocket
+from tests.node_certificates import issue
 
 AUTHORITY = trustme.CA()
 SERVER = AUTHORITY.issue_cert("localhost")
@@ -266,6 +270,39 @@ def test_changed_files_are_used_and_broken_ones_are_not(tmp_path: Path) -> None:
     own.write_bytes(AUTHORITY.issue_cert("localhost").private_key_and_cert_chain_pem.bytes())
     tls.refresh()
     assert tls.current is not first
+
+
+RENEWALS = {
+    "needs the URI quorate:node:1": lambda: issue(AUTHORITY, 2),
+    "purpose": lambda: issue(AUTHORITY, 1, usages=[ExtendedKeyUsageOID.SERVER_AUTH]),
+    "issuer|signature|authority": lambda: issue(trustme.CA(), 1),
+}
+
+
+@pytest.mark.parametrize("version", ["TLSv1.2", "TLSv1.3"])
+@pytest.mark.parametrize("reason", RENEWALS)
+def test_a_certificate_that_peers_would_refuse_replaces_no_good_one(reason, version, tmp_path):
+    own = tmp_path / "own.pem"
+    files = {"ssl__keystore__key": "", "ssl__keystore__certificate__chain": ""}
+    SERVER.private_key_and_cert_chain_pem.write_to_path(own)
+    tls = BrokerTls(
+        settings(ssl__keystore__location=str(own), ssl__enabled__protocols=version, **files)
+    )
+
+    def renew(leaf):
+        leaf.private_key_and_cert_chain_pem.write_to_path(own)
+        contexts = tls.peers.accepting, tls.peers.dialling
+        before = [each.current for each in contexts]
+        for each in contexts:
+            each.refresh()
+        (is_used,) = {each.current not in before for each in contexts}
+        return is_used, [each.text for each in of_certificates(1, tls.expiries(), 0)]
+
+    assert renew(RENEWALS[reason]()) == (True, []), "the first one was only for clients, too"
+    assert renew(issue(AUTHORITY, 1)) == (True, [])
+    is_used, (warning,) = renew(RENEWALS[reason]())
+    assert not is_used and re.search(reason, warning)
+    assert renew(issue(AUTHORITY, 1)) == (True, [])
 
 
 def test_a_certificate_that_ends_soon_is_logged_once() -> None:

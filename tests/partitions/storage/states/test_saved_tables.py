@@ -23,7 +23,7 @@ from partitions.storage.syncing import SyncState
 from raftlog.errors import CorruptLog
 from raftlog.testing.disk import PowerCut
 from raftlog.types import EntryKind
-from tests.partitions.storage.kit import PATH, TINY, random_step, states_of
+from tests.partitions.storage.kit import PATH, TINY, random_step, states_of, trim
 from tests.partitions.storage.test_log import fresh
 from tests.releases import last_release
 
@@ -102,7 +102,7 @@ def test_a_start_reads_few_batches_and_segments_however_often_it_happens(save_by
 def test_the_loop_encodes_no_producer_of_a_snapshot_for_a_follower(monkeypatch):
     model = fresh(2, LogConfig())
     write(model, range(PRODUCERS))
-    model.log.apply_trim(model.last.offset, model.last.index)
+    trim(model, model.last.offset)
     found = model.log._states_at(model.last.offset)  # as the background thread does
     encoded = counted(monkeypatch, snapshot_manifest, "_encode_producer")
     check_manifest(model, model.log.manifest())
@@ -135,7 +135,7 @@ def test_a_crash_at_any_call_of_the_job_leaves_only_true_tables(monkeypatch):
         model.save()
         write(model, [3, 4], rolls=True)
         commit(model)
-        model.log.apply_trim(3, model.last.index)
+        trim(model, 3)
         model.disk.cut_at_call = model.disk.calls + call
         try:
             model.log.sync_job()()
@@ -181,7 +181,7 @@ def test_the_states_are_found_while_jobs_have_yet_to_write_their_manifests(monke
     model, jobs = fresh(2), []
     write(model, range(6), rolls=True)
     for offset in (1, 2, 3, 4, 5):
-        model.log.apply_trim(offset, model.last.index)
+        trim(model, offset)
         jobs.append(model.log.sync_job())
         while offset == 3 and jobs:
             jobs.pop(0)()
@@ -198,7 +198,7 @@ def expiring_the_first_of_two():
 def check_expired_after_trims(model, *offsets):
     commit(model)
     for offset in offsets:
-        model.log.apply_trim(offset, model.last.index)
+        trim(model, offset)
         model.save()
     model.crash()
     states = model.log.states.snapshot(4)
@@ -241,14 +241,40 @@ def test_no_damaged_batch_enters_a_manifest(position, size, monkeypatch):
     model.append(model.make(producer=(1, 0, 0), size=size))
     write(model, [2, 3], rolls=True)
     model.save()
+    trim(model, 2)
     model.disk.flip_bit(f"{PATH}/{0:020}.log", position)
-    model.log.apply_trim(2, model.last.index)
     for attempt in (model.log.manifest, model.save):
         with pytest.raises(CorruptLog, match=r"0\.log at byte 0"):
             attempt()
     assert MANIFEST_NAME not in model.disk.listdir(PATH)
     model.log.sync.also(lambda: pytest.fail("a later catalog relies on the missing manifest"))
     model.log.sync.job()()
+
+
+@pytest.mark.parametrize("position", [8, 50, 62], ids=["length", "producer", "record"])
+def test_a_damaged_segment_stays_until_a_trim_reaches_a_table(position, monkeypatch):
+    all_tables_are_large(monkeypatch, 1000)
+    model = fresh(2, LogConfig(retention_bytes=1 << 30))
+    write(model, [1, 2, 3], rolls=True)
+    write(model, [4])
+    commit(model)
+    model.save()
+    model.disk.flip_bit(f"{PATH}/{0:020}.log", position)
+    trim(model, 2)
+    assert not model.log.compactable(model.last.index, 4, 1 << 62).sources
+    assert model.log.retention_target(0, 4) is None
+    write(model, [5])
+    commit(model)
+    model.save()
+    model.crash()
+    assert sorted(model.log.producers.written()) == [1, 2, 3, 4, 5]
+    trim(model, 3)
+    assert model.log.segments[0].base == 0
+    assert model.log.read_batches(3, 1000, 5)
+    trim(model, 4)
+    model.save()
+    assert model.log.segments[0].base == 4
+    check_manifest(model, model.log.manifest())
 
 
 def leader_and_diverged_follower():
@@ -259,7 +285,7 @@ def leader_and_diverged_follower():
         write(model, producers, rolls=True)
         write(model, [3])
         model.save()
-    leader.log.apply_trim(2, leader.last.index)
+    trim(leader, 2)
     return leader, follower, follower.log.receive_snapshot(leader.log.snapshot())
 
 
@@ -327,7 +353,7 @@ def test_the_last_release_opens_truncates_and_trims_segments_without_tables(tmp_
         all_tables_are_large(monkeypatch, 0 if producer == 5 else 1000)
         write(model, [producer % 7], rolls=True)
     commit(model)
-    model.log.apply_trim(2, model.last.index)
+    trim(model, 2)
     model.save()
     assert tables(model) == [f"{6:020}.producers"]
     (tmp_path / PATH).mkdir(parents=True)
