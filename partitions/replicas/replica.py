@@ -50,7 +50,7 @@ from partitions.replicas.interface import (
     TrimOutcome,
 )
 from partitions.replicas.min_insync import InsyncGate, above_majority, has_one_voter
-from partitions.replicas.offline import storage_error
+from partitions.replicas.offline import offline_if_damaged, storage_error
 from partitions.replicas.traffic import ReplicaTraffic
 from partitions.replicas.watchers import ReplicaWatchers
 from partitions.storage import AbortedTransaction, Duplicate, PartitionLog, TransactionEnd
@@ -58,6 +58,7 @@ from partitions.storage.compaction.adoption import Compactable
 from partitions.storage.compaction.filtering import without_records
 from partitions.storage.compaction.job import CompactedSegment, CompactionJob
 from partitions.storage.histories import LogHistory, histories_of, last_rewind
+from partitions.storage.log.saved_states import StatesScan
 from partitions.storage.log.uploads import UploadPlanner
 from partitions.storage.reading import TimeSearch
 from partitions.storage.remote.objects import SegmentUpload
@@ -75,11 +76,15 @@ from raftlog.core import ProgressState
 from raftlog.engine import Group, Outcome
 from raftlog.engine.group import SnapshotSink
 from raftlog.errors import Compacted, CorruptLog, GroupOffline, NotLeader, Overloaded, WouldBlock
+from raftlog.logs import get_logger
 from raftlog.ready import SoftState
 from raftlog.seams import Reactor
 from raftlog.types import Buffer, Entry, EntryKind, Role, SnapshotMeta
 
 OnAppend = Callable[[AppendOutcome], None]
+_log = get_logger()
+
+_PAUSED_AGAIN_US = 100_000
 _PRODUCER_EPOCH_MAX = 2**15 - 1
 
 
@@ -99,6 +104,7 @@ class PartitionReplica:
         "_insync",
         "_led",
         "_reactor",
+        "_trim_check",
         "_watchers",
         "config",
         "creation",
@@ -147,6 +153,8 @@ class PartitionReplica:
         being restored) changes."""
         self._closed_until_us = 0
         self._reactor = reactor
+        self._trim_check: StatesScan | None = None
+        """The log's last `trim_check` that was started."""
         self._insync = insync
         self._guard = guard
         self._led = led
@@ -815,11 +823,38 @@ class PartitionReplica:
         self._watchers.wake()
 
     def _note_snapshot(self, before: SnapshotMeta) -> None:
-        """Tell the Raft core if the log's snapshot is no longer `before`, because the log start
-        offset has advanced or a compaction has finished."""
-        after = self.log.snapshot()
+        """Tell the Raft core if the log's snapshot is no longer `before`.
+
+        A trim or a compaction changes it. If a trim has to read segments first, start that.
+        """
+        after, check = self.log.snapshot(), self.log.trim_check
         if after is not before:
             self.group_handle.node.snapshot_taken(after)
+        if check is not None and check is not self._trim_check:
+            self._trim_check = check
+            self._reactor.offload(check.run, partial(self._finish_trim, check), background=True)
+
+    def _finish_trim(self, check: StatesScan, error: BaseException | None) -> None:
+        group = self.group_handle
+        if error is not None and not isinstance(error, CorruptLog | OSError):
+            raise error
+        if group.closed or group.offline or check is not self.log.trim_check:
+            return
+        if not group.pause.is_running:
+            again = partial(self._finish_trim, check, error)
+            self._reactor.call_at(self._reactor.now_us() + _PAUSED_AGAIN_US, again)
+            return
+        if error is not None:
+            _log.warning(
+                "deleted records are damaged; their files stay until more records are deleted",
+                topic=self.topic,
+                partition=self.partition,
+                reason=str(error),
+            )
+        with offline_if_damaged(group):
+            before = self.log.snapshot()
+            self.log.trim_checked(check, group.node.commit)
+            self._note_snapshot(before)
 
     def leadership(self, state: SoftState) -> None:
         """Start serving when the leadership is confirmed, stop when it ends."""

@@ -78,9 +78,8 @@ class Loaded:
     """This is the log's loaded `log.catalog`, the summary of its segments' metadata. It is None for
     a log that was just created, which has no summaries yet."""
     tier: Tier = NO_TIER
-    since_table: Sequence[Segment] = ()
-    """These are the sealed segments whose batches no `.producers` file covers: the last one that
-    has such a file (with the state at its start), and all later ones."""
+    tabled: Sequence[Segment] = ()
+    """The segments that have a `.producers` file."""
 
     def restored_from(self, offset: int | None) -> Loaded:
         """Set the log start to `offset` for a log that is being restored from tiered storage, and
@@ -233,7 +232,7 @@ def load_log(
     loaded = Loaded(
         birth, meta, segments, runs, start, states, unsynced, superseded, compacted, catalog, tier
     )
-    loaded.since_table = segments[segments.index(tabled[-1]) if tabled else 0 : -1]
+    loaded.tabled = tabled
     return loaded
 
 

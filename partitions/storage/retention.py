@@ -44,7 +44,8 @@ def retention_target(
             continue  # It is a new segment, or a compacted file without batches.
         size = segment.size + beside(segment)
         too_much = config.retention_bytes >= 0 and excess >= size
-        if not too_much and not _too_old(segment, config, now_ms, by_last_write):
+        is_deleted = segment.end_offset <= log_start
+        if not (is_deleted or too_much or _too_old(segment, config, now_ms, by_last_write)):
             break
         excess -= size
         target = segment.end_offset

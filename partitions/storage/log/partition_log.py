@@ -96,6 +96,7 @@ class PartitionLog:
         "sync",
         "tier",
         "transactions",
+        "trim_check",
         "_aborted",
         "_committed_index",
         "_configurations",
@@ -169,7 +170,10 @@ class PartitionLog:
         self._scan: StatesScan | None = None
         """This is the latest rebuild of the producers' state at an earlier offset. It is kept, so
         that a retry after WouldBlock can continue it, until the log is truncated or loses files."""
-        self._segment_producers = SegmentProducers(loaded.since_table)
+        self._segment_producers = SegmentProducers(loaded.segments, loaded.tabled)
+        self.trim_check: StatesScan | None = None
+        """The scan that must succeed before trimmed segments can leave the log; see `apply_trim`.
+        The log's owner runs it in the background, and then calls `trim_checked`."""
         self._committed_index = 0
         self._unsaved_from = self._segments[-1].first_index
         self._unsaved_bytes = self._segments[-1].size
@@ -880,6 +884,10 @@ class PartitionLog:
 
         Entries up to `applied_index` count as committed. Without it, only segments that end with a
         batch are dropped: a batch below the new log start must be committed.
+
+        `log.snapshot` needs the producers as of the first segment that stays. If that segment has
+        no table of them, the segments since the last table stay until `trim_check` has read them.
+        Once dropped, a damaged one would leave the log without a valid `log.snapshot`.
         """
         end = self._segments[-1].end_offset
         self.log_start_offset = max(self.log_start_offset, min(offset, end))
@@ -893,13 +901,33 @@ class PartitionLog:
         active = self._segments[-1]
         # The active segment is never dropped. If all its records may go, roll it first.
         if active.size and self._superfluous(active, applied_index) and self.sync.may_create():
+            self._segment_producers.save_next()
             self._roll()
         dropped = 0
         sealed = len(self._segments) - 1
         while dropped < sealed and self._superfluous(self._segments[dropped], applied_index):
             dropped += 1
-        if dropped:
-            self._drop(dropped)
+        known = dropped
+        while known and not self._segment_producers.is_known(self._segments[known].base):
+            known -= 1
+        if known:
+            self._drop(known)
+        if known < dropped and self.trim_check is None:
+            segments = self._segments[: dropped - known + 1]
+            self.trim_check = self._new_scan(segments, segments[-1].base)
+
+    def trim_checked(self, check: StatesScan, applied_index: int) -> None:
+        """Drop the segments that `check`, the present `trim_check`, has read without damage.
+
+        After damage they stay, unread, until a trim reaches a segment with a table of producers.
+        A new segment gets one at once, so that no start or truncation has to read the damage.
+        """
+        if check.result is not None:
+            self.trim_check, self._segment_producers.verified_offset = None, check.offset
+            self.apply_trim(0, applied_index)
+        elif self.sync.may_create():
+            self._segment_producers.save_next()
+            self.roll()
 
     def _superfluous(self, segment: Segment, applied_index: int | None) -> bool:
         """Return whether all of the segment's records may be deleted from this disk, and all its
@@ -919,6 +947,8 @@ class PartitionLog:
         self._meta = SnapshotMeta(position, self._configuration_at(position.index))
         dropped = self._segments[:count]
         self._garbage += dropped
+        self._segment_producers.dropped(dropped)
+        self.trim_check = None
         del self._segments[:count]
         self._sealed_bytes -= sum([segment.size for segment in dropped])
         self._side_bytes -= sum([segment.side_size for segment in dropped])
@@ -961,6 +991,8 @@ class PartitionLog:
         """Return the files that a compaction would read now. It takes sealed segments that end at
         or before the committed entry `index` and `end_offset`, and have no timestamp after
         `newest_ms`."""
+        if self.trim_check is not None:
+            index = -1  # The first segments are deleted, and may be damaged.
         return self._dirty.compactable(self.compacted, self._segments, index, end_offset, newest_ms)
 
     @only_reads

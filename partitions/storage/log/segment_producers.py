@@ -59,11 +59,15 @@ class SegmentProducers:
     """Saves the state of a log's idempotent producers as of the start of some of its segments, in
     `.producers` files."""
 
-    __slots__ = ("_samples", "_unsaved_cost", "_waiting")
+    __slots__ = ("verified_offset", "_samples", "_saved", "_unsaved_cost", "_waiting")
 
-    def __init__(self, unsaved: Sequence[Segment]) -> None:
-        """`unsaved` are the sealed segments since the log's last `.producers` file, whose batches a
-        restart would have to read to rebuild the producers' state."""
+    def __init__(self, segments: Sequence[Segment], tabled: Sequence[Segment]) -> None:
+        """`tabled` are those of the log's `segments` that have a `.producers` file."""
+        self.verified_offset = -1
+        """The last offset at which a table could be rebuilt from the batches before it."""
+        self._saved = {each.base for each in tabled}
+        """The offsets of the tables that are written, or that a sync job has taken."""
+        unsaved = segments[segments.index(tabled[-1]) if tabled else 0 : -1]
         self._unsaved_cost = sum(map(_cost_of, unsaved))
         self._samples: tuple[ClockSample, ...] | None = ()
         """The leader writes its time to the log now and then, so that replicas can expire idle
@@ -87,16 +91,31 @@ class SegmentProducers:
         self._unsaved_cost, self._samples = 0, samples
         if count <= SMALL_TABLE:
             sync.create(f"{new.path}.producers", [encode_states(states.snapshot(new.base))])
+            self._saved.add(new.base)
         else:
             self._waiting.append((new, states.copy(new.base)))
             del self._waiting[:-WAITING_MAX]
+
+    def save_next(self) -> None:
+        """Give the next new segment a table, whatever it costs."""
+        self._samples = None
+
+    def is_known(self, offset: int) -> bool:
+        """Return whether the table at `offset` can be had without reading unverified batches."""
+        is_queued = any(segment.base == offset for segment, _ in self._waiting)
+        return is_queued or offset in self._saved or offset == self.verified_offset
+
+    def dropped(self, segments: Sequence[Segment]) -> None:
+        """Forget the tables of the oldest `segments`, which have left the log."""
+        self._saved.difference_update([each.base for each in segments])
 
     def truncated(self, active: Segment) -> None:
         """Drop the queued `.producers` files of the segments after `active`, which a truncation has
         removed. Their written ones are deleted with them, so the next new segment gets one in any
         case."""
         self._waiting = [each for each in self._waiting if each[0].base <= active.base]
-        self._samples = None
+        self._saved = {offset for offset in self._saved if offset <= active.base}
+        self.save_next()
 
     def take(self, committed_index: int, first: Segment) -> list[StatesSnapshot]:
         """Remove and return the queued states of producers that the next sync job may write as
@@ -111,6 +130,7 @@ class SegmentProducers:
             if segment.first_index > committed_index and segment.base > first.base:
                 break
             due.append(table)
+            self._saved.add(segment.base)
             del self._waiting[0]
         return due
 

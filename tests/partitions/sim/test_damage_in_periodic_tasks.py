@@ -7,6 +7,8 @@ import errno
 import pytest
 
 from partitions.records import Record, build_batch
+from partitions.storage.log import segment_producers
+from tests.partitions.kit import batch_of
 from tests.partitions.sim.stories import assert_catches, wait, with_partition, within
 from tests.partitions.sim.test_full_disk import MIB, SETTINGS, leave, refuse
 from tests.partitions.sim.test_reassignment import TOPIC
@@ -53,3 +55,31 @@ def test_the_mutant_is_caught(task):
         task,
         errno.EACCES,
     )
+
+
+@pytest.mark.parametrize("is_damaged", [False, True])
+def test_deleting_segments_without_a_table_of_producers(is_damaged, monkeypatch):
+    monkeypatch.setattr(segment_producers, "SMALL_TABLE", 0)
+    monkeypatch.setattr(segment_producers, "BATCHES_PER_PRODUCER", 1000)
+    settings = SETTINGS | {"log.retention.check.interval.ms": "500"}
+    cluster, client = with_partition(
+        1, [1], settings, {"segment.bytes": "1024", "retention.ms": "-1"}
+    )
+    broker = cluster.brokers[1]
+    producers = [cluster.run(client.init_producer_id()) for _ in range(4)]
+    batches = [
+        batch_of(bytes(800), producer_id=p, producer_epoch=e, base_sequence=0) for p, e in producers
+    ]
+    for batch in batches:
+        cluster.run(client.produce(TOPIC, 0, batch))
+    deleted = cluster.replicas(TOPIC, 0)[1].log.segments[1].log_path
+    wait(cluster, 1)
+    if is_damaged:
+        broker.disk.flip_bit(deleted, 100)
+    cluster.run(client.delete_records(TOPIC, 0, 2))
+    wait(cluster, 2)
+    assert broker.disk.exists(deleted) is is_damaged and not cluster.offline(TOPIC, 0)
+    assert [cluster.run(client.produce(TOPIC, 0, each)) for each in batches] == [0, 1, 2, 3]
+    cluster.run(client.delete_records(TOPIC, 0, 4))
+    assert within(cluster, 2, lambda: not broker.disk.exists(deleted))
+    assert not cluster.offline(TOPIC, 0)
