@@ -185,7 +185,8 @@ def can_stop(
     has not joined a cluster, or does not respond, can always be stopped.
 
     Without options, it changes nothing. With --wait, as in a hook, it also reserves the stop: no
-    other container may stop until this one has restarted, or two minutes have passed.
+    other container may stop until this one has restarted, or two minutes have passed. In a pod of
+    the Helm chart, the wait also ends, with 0, when the chart has been uninstalled.
     """
     import trio
 
@@ -202,7 +203,7 @@ def can_stop(
         numbers = range(here.settings.integer("broker.workers"))
         directories = [Path(workers.directory(str(here.data), number)) for number in numbers]
         reserving = directories if reserve else []
-        verdict = trio.run(wait_until_spared, Discovery(here).own, wait_s, reserving)
+        verdict = trio.run(wait_until_spared, Discovery(here).own, wait_s, reserving, here.hosts)
     needing = [f"{risk.get('topic')}-{risk.get('partition')}" for risk in verdict.risks]
     emit_record(output, {"can_stop": verdict.can_stop, "needed_by": needing})
     if not verdict.can_stop:

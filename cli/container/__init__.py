@@ -7,7 +7,8 @@ cluster that has a controller, and only `quorate container bootstrap` creates a 
 then formats the directory.
 
 `applying` creates the topics that a file declares. `stopping` waits until the broker can stop
-safely, and `kubernetes` reads a label of the pod's node.
+safely, or until `uninstall` finds the Helm chart gone. `kubernetes` reads a label of the pod's
+node.
 """
 
 from __future__ import annotations

@@ -14,6 +14,7 @@ import msgspec
 import trio
 
 from cli.container.discovery import PAUSE_S
+from cli.container.uninstall import UninstallWatch
 from partitions.ops import stopping
 from partitions.replicas.redundancy import RiskCause
 from raftlog.disk.tickets import ticket_in
@@ -34,7 +35,9 @@ class Verdict(msgspec.Struct):
     risks: list[dict[str, Any]] = []
 
 
-async def wait_until_spared(ask: Ask, wait_s: float, directories: Sequence[Path]) -> Verdict:
+async def wait_until_spared(
+    ask: Ask, wait_s: float, directories: Sequence[Path], hosts: Sequence[str] = ()
+) -> Verdict:
     """Poll the broker's `/can-stop` endpoint until it may be stopped or `wait_s` has passed, and
     return the last answer.
 
@@ -43,8 +46,11 @@ async def wait_until_spared(ask: Ask, wait_s: float, directories: Sequence[Path]
 
     If `directories` has the data directories of this container's brokers, the stop is also
     reserved, so that no other container stops at the same time.
+
+    If `hosts` names the Helm chart's Service, the broker may also stop once the chart has been
+    uninstalled, since the brokers that it waits for will never return.
     """
-    deadline, silences = trio.current_time() + wait_s, 0
+    deadline, silences, watch = trio.current_time() + wait_s, 0, UninstallWatch(hosts)
     while True:
         try:
             verdict = msgspec.json.decode(await _ask_if_alive(ask, directories), type=Verdict)
@@ -57,6 +63,8 @@ async def wait_until_spared(ask: Ask, wait_s: float, directories: Sequence[Path]
             is_final = RiskCause.NO_TICKET.name.lower() in [each["cause"] for each in verdict.risks]
             if verdict.can_stop or is_final or trio.current_time() >= deadline:
                 return verdict
+            if await watch.is_uninstalled():
+                return Verdict(can_stop=True)
         await trio.sleep(PAUSE_S)
 
 

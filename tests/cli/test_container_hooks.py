@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import socket
 import subprocess
 import sys
 
@@ -60,6 +61,63 @@ def test_the_hook_gives_up_on_a_frozen_broker_soon() -> None:
             return (await wait_until_spared(lambda path: trio.Event().wait(), 600, [])).can_stop
 
     assert trio.run(hook, clock=trio.testing.MockClock(autojump_threshold=0))
+
+
+HEADLESS, SERVICE = "q-headless.ns.svc.k8s.test", "q.ns.svc.k8s.test"
+API_SERVER = "kubernetes.default.svc.k8s.test"
+DENIED, SILENT, HANGS = socket.EAI_NONAME, socket.EAI_AGAIN, None
+EVER = range(1000)
+
+
+def hook_with_dns(monkeypatch, failures, hosts=(HEADLESS,)):
+    """The verdict of a hook whose broker always says no, and the seconds that it took.
+    `failures` has, by name, the error of its lookups and the seconds in which they fail."""
+
+    async def getaddrinfo(name, *_, **__):
+        assert name.endswith("."), "the search list would be tried"
+        error, seconds = failures.get(name[:-1], (0, ()))
+        if int(trio.current_time()) in seconds:
+            await trio.sleep(10 if error == HANGS else 0)
+            raise socket.gaierror(error, "no address")
+
+    async def ask(path):
+        return NO
+
+    async def hook():
+        return (await wait_until_spared(ask, 600, [], hosts)).can_stop, trio.current_time()
+
+    monkeypatch.setattr(trio.socket, "getaddrinfo", getaddrinfo)
+    return trio.run(hook, clock=trio.testing.MockClock(autojump_threshold=0))
+
+
+def test_an_uninstall_ends_the_wait_although_a_name_is_still_cached(monkeypatch) -> None:
+    gone = {HEADLESS: (DENIED, EVER), SERVICE: (DENIED, EVER[30:])}
+    assert hook_with_dns(monkeypatch, gone) == (True, 32)
+    assert hook_with_dns(monkeypatch, gone, hosts=["brokers.example"]) == (False, 600)
+
+
+@pytest.mark.parametrize(
+    "failures",
+    [
+        pytest.param({}, id="scaled to 0"),
+        pytest.param(dict.fromkeys([HEADLESS, SERVICE, API_SERVER], (SILENT, EVER)), id="no DNS"),
+        pytest.param(dict.fromkeys([HEADLESS, SERVICE], (SILENT, EVER)), id="only a stale cache"),
+        pytest.param(dict.fromkeys([HEADLESS, SERVICE], (HANGS, EVER)), id="no answer"),
+        pytest.param({HEADLESS: (DENIED, EVER)}, id="no endpoints"),
+        pytest.param(dict.fromkeys([HEADLESS, SERVICE], (DENIED, EVER[:20])), id="made anew"),
+        pytest.param(
+            {HEADLESS: (DENIED, EVER), SERVICE: (DENIED, EVER), API_SERVER: (DENIED, EVER[31:])},
+            id="DNS has lost all Services, and one was cached",
+        ),
+        pytest.param(
+            dict.fromkeys([HEADLESS, SERVICE], (DENIED, EVER[:110]))
+            | {API_SERVER: (DENIED, EVER[:100])},
+            id="DNS recovers, and denials are cached",
+        ),
+    ],
+)
+def test_nothing_else_looks_like_an_uninstall(monkeypatch, failures) -> None:
+    assert hook_with_dns(monkeypatch, failures) == (False, 600)
 
 
 @pytest.mark.parametrize(

@@ -10,6 +10,7 @@ import tomllib
 import pytest
 
 from cli.container.settings import INTERNAL_FACTORS
+from cli.container.uninstall import _HEADLESS
 from cli.monitoring.alerts import as_yaml, rule_file
 from jepsen.systems.kafka_jars import MissingTool
 from tests.containers.engine import PACKAGING, PATIENCE_S
@@ -41,6 +42,14 @@ def template(values="", *flags, image=None):
 
 def settings(objects):
     return tomllib.loads(textwrap.dedent(re.search(r"broker.toml: \|\n((    .*\n)+)", objects)[1]))
+
+
+def test_the_hook_can_tell_the_services_from_its_variable():
+    objects = template("{fullnameOverride: logs, clusterDomain: k8s.test}", "--namespace=ns")
+    hosts = re.search(r"QUORATE_CLUSTER_HOSTS\n +value: (.*)", objects)[1]
+    assert _HEADLESS.fullmatch(hosts).groups() == ("logs", "ns", "k8s.test")
+    services = re.findall(r"kind: Service\nmetadata:\n  name: (.*)", objects)
+    assert sorted(services) == ["logs", "logs-headless"]
 
 
 def test_the_tag_may_be_a_number():
