@@ -250,7 +250,7 @@ class _Process:
             fs=self._fs,
             reactor=reactor,
             transport=mesh,
-            peers_changed=partial(_set_peers, mesh),
+            peers_changed=partial(_set_peers, mesh, {v.node_id for v in self._properties.voters}),
             addresses=addresses,
             compactor=compactor,
             open_object_store=stores.open,
@@ -501,7 +501,15 @@ async def _say_why(broker: Broker, mesh: Mesh, notifier: Notifier) -> NoReturn:
         )
 
 
-def _set_peers(mesh: Mesh, addresses: Mapping[int, str]) -> None:
+def _set_peers(mesh: Mesh, dialled: set[int], addresses: Mapping[int, str]) -> None:
+    """Dial the brokers of `addresses`, and no longer those of `dialled` that have been removed.
+
+    A connected one stays. Its removal is old, and it may be sending the log in which it rejoins.
+    """
+    for node in dialled.difference(addresses, mesh.connected()):
+        dialled.remove(node)
+        mesh.forget(node)
+    dialled.update(addresses)
     mesh.set_peers({node: PeerAddress(*split(address)) for node, address in addresses.items()})
 
 

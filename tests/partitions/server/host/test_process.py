@@ -6,10 +6,11 @@ import platform
 import subprocess
 import sys
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
-from partitions.server.host.process import EXIT_BROKEN
+from partitions.server.host.process import EXIT_BROKEN, _set_peers
 from raftlog.disk.fs import OsFileSystem
 from raftlog.disk.properties import Properties, Voter, write_properties
 
@@ -92,3 +93,15 @@ def test_threads_do_not_keep_the_memory_of_their_largest_read(tmp_path):
     kept_mib, statistics = run_broker(tmp_path, READ_IN_THREADS).stderr.split("\n", 1)
     assert statistics.count("Arena ") == 1
     assert int(kept_mib) < 12
+
+
+def test_a_removed_broker_is_dialled_no_more_unless_it_is_connected():
+    forgotten, connected, dialled = [], [2], {0, 1}
+    mesh = SimpleNamespace(set_peers=len, forget=forgotten.append, connected=lambda: connected)
+    _set_peers(mesh, dialled, {1: "b:9", 2: "c:9", 3: "d:9"})
+    assert forgotten == [0], "an initial voter that was removed before this start"
+    _set_peers(mesh, dialled, {1: "b:9"})
+    assert forgotten == [0, 3]
+    connected.clear()
+    _set_peers(mesh, dialled, {1: "e:9"})
+    assert forgotten == [0, 3, 2]
