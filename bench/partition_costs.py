@@ -32,6 +32,7 @@ from bench.rounds import Figures, medians
 from bench.table import say
 from jepsen.clients.client import Unsuitable
 from jepsen.systems.quorate_nodes import QUORATE
+from partitions.replicas.preferred_leaders import CLIENTS_BACK_US
 
 PARTITIONS_A_TOPIC = 500
 FEW = 3
@@ -177,6 +178,7 @@ def _until_served(
 def _settle(cluster: Brokers, size: int) -> None:
     """After a start, the logs are synced, and leaderships return to preferred replicas."""
     end = time.monotonic() + IDLE_S + SYNC_S_EACH * size
+    time.sleep(CLIENTS_BACK_US / 1e6)
     while time.monotonic() < end and max(cluster.metric("quorate_wal_parts")) > 1:
         time.sleep(SCRAPE_S)
     becomes_idle(cluster.pids, 2 * IDLE_S + RETURN_S_EACH * size)

@@ -113,7 +113,7 @@ RESTARTS = [
 
 
 def after_restarts(at):
-    return 5000 * (at > 700 and any(0 <= at - begin < 20 for begin in PLAN.restarts_s()))
+    return 5000 * (at > 700 and any(0 <= at - begin < 52 for begin in PLAN.restarts_s()))
 
 
 @pytest.mark.parametrize(
@@ -135,7 +135,7 @@ def test_a_slowdown_fails_the_run(series, shape, outcome):
 
 def test_latency_near_a_restart_does_not_count():
     series = {drift.P99: sampled(lambda at: after_restarts(at + 8) + after_restarts(at - 8))}
-    early = {drift.P99: [(at, value) for at, value in series[drift.P99] if not 750 < at < 810]}
+    early = {drift.P99: [(at, value) for at, value in series[drift.P99] if not 750 < at < 780]}
     assert result_of(early).outcome() == "failed"
     assert result_of(early, restarts=RESTARTS).outcome() == "passed"
 
@@ -146,7 +146,7 @@ def test_a_restart_in_a_short_run_neither_feigns_nor_hides_a_slowdown(meanwhile,
     (at_s,) = plan.restarts_s()
     restart = FaultWindow("restart", 2, round(at_s * 1e9), round((at_s + 3) * 1e9))
     times = [n * plan.sample_s for n in range(int(plan.seconds / plan.sample_s))]
-    points = [(at, 100 + meanwhile * (0 < at - at_s < 14) + rise * (at > 95)) for at in times]
+    points = [(at, 100 + meanwhile * (0 < at - at_s < 39) + rise * (at > 95)) for at in times]
     assert drift.judge(BROKER_TIME, points, plan, [restart]).medians == (100, 100 + rise)
 
 

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
+from partitions.replicas.preferred_leaders import CLIENTS_BACK_US
+
 EVENTS, STATES, ARCHIVE = "events", "states", "archive"
 RECORD_BYTES = 2048
 DELIVERY_S = 60
@@ -13,7 +15,8 @@ CYCLE_S_MIN, CYCLE_S_MAX = 4.0, 150.0
 ROLLS_PER_SECOND_MAX = 50
 RETENTION_S_MIN = 20.0
 """The consumer and the backup must outlast a restart."""
-RESTARTS_MAX, RESTART_S_MIN = 8, 90.0
+RESTARTS_MAX, RESTART_S_MIN = 8, 150.0
+"""Restarts are so far apart that the leaders are balanced for most of a run."""
 
 
 class Plan(NamedTuple):
@@ -50,9 +53,12 @@ class Plan(NamedTuple):
         return round(self.cycle_s / 4)
 
     def restarts_s(self) -> list[float]:
-        """The times of the restarts. The first one is in the first half."""
+        """The times of the restarts. Each has an equal share of the run, and the broker gets its
+        leaderships back in the middle of that share."""
         count = max(1, min(RESTARTS_MAX, int(self.seconds / RESTART_S_MIN)))
-        return [(number + 0.4) * self.seconds / count for number in range(count)]
+        share_s = self.seconds / count
+        first_s = max(share_s / 2 - CLIENTS_BACK_US / 1e6, share_s / 8)
+        return [first_s + number * share_s for number in range(count)]
 
     def topics(self) -> dict[str, int]:
         """The partitions of the topics with keyed records."""

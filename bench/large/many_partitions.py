@@ -19,6 +19,7 @@ from bench.large.brokers import ELECTIONS, PATIENCE_S, Brokers, heap_mib
 from bench.large.machine import core_shares
 from bench.large.report import Report, Sizes, progress
 from cli.bench.producing import Deliveries
+from partitions.replicas.preferred_leaders import CLIENTS_BACK_US
 
 TOPICS = [f"many-{number}" for number in range(10)]
 POLL_S = 0.25
@@ -68,7 +69,7 @@ def _start(cluster: Brokers, report: Report, name: str) -> None:
         "  leaders even, later by",
         even - served,
         "s",
-        30,
+        CLIENTS_BACK_US / 1e6 + 20,
         led=[led[node] for node in cluster.nodes],
         elections_since_start=round(sum(cluster.metric(ELECTIONS))),
         heap_mib=round(max(map(heap_mib, cluster.pids))),

@@ -175,10 +175,7 @@ def drain(
     if undo:
         run(target, draining.set_draining, broker, on=False, dry_run=dry_run)
         emit_record(output, {"broker": broker, "draining": None if dry_run else False})
-        note(
-            "quorate: its preferred leaderships move back with the next check "
-            "(leader.imbalance.check.interval.seconds)"
-        )
+        note("quorate: its leaderships now move back, unless auto.leader.rebalance.enable is false")
         return
     leads = run(target, draining.drain, broker, wait_s, dry_run=dry_run)
     record = {

@@ -178,6 +178,7 @@ def draw(seed: int) -> Draw:
         steps.append(
             ScheduledFault(random.uniform(0.3, STORM_S), f"{loss} {node}", random.uniform(0.7, 1.5))
         )
+    steps += _new_addresses(Random(f"{NAME}/{seed}/addresses"), brokers)
     needs = {name: feature.level for name, feature in FEATURES.items()}
     queue_feature = random.choice(("compaction", "tiering", "rolling"))
     apart = Random(f"{NAME}/{seed}/histories")
@@ -211,11 +212,19 @@ def _compatible(names: Iterable[str], random: Random) -> tuple[str, ...]:
     return tuple(sorted(kept))
 
 
+def _new_addresses(random: Random, brokers: int) -> Iterator[ScheduledFault]:
+    """Yield restarts of up to three brokers, after which some peers cannot reach them."""
+    for node in random.sample(range(1, brokers + 1), random.choice((0, 0, 0, 0, 1, 2, 3))):
+        yield ScheduledFault(random.uniform(0.3, STORM_S), f"{starts.NEW_ADDRESS} {node}", 0.1)
+
+
 def _storm(random: Random, brokers: int, level: int) -> Iterator[ScheduledFault]:
     """Yield the faults of a swarm run: a few kinds, each perhaps several times."""
     kinds = random.sample([name for name in STORM_FAULTS if name != "bucket"], random.randint(1, 3))
     # These are drawn more often, because no other scenario has them.
-    kinds += [name for name in starts.FAULTS if random.random() < 0.3]
+    kinds += [
+        name for name in starts.FAULTS if name != starts.NEW_ADDRESS and random.random() < 0.3
+    ]
     if level >= levels.TIERED_STORAGE and random.random() < 0.2:
         kinds.append("bucket")
     targets = ["leader", "controller", "coordinator", *map(str, range(1, brokers + 1))]

@@ -1,5 +1,5 @@
-"""Faults that disturb a broker's start: it is interrupted, lacks a disk, or has to bring back
-offline replicas.
+"""Faults that disturb a broker's start: it is interrupted, lacks a disk, has to bring back
+offline replicas, or is not found by its peers.
 
 None of these may cost a record or a replica.
 """
@@ -7,11 +7,12 @@ None of these may cost a record or a replica.
 from __future__ import annotations
 
 from random import Random
-from typing import Final
+from typing import Any, Final
 
 from jepsen.faults.evidence import Evidence
 from jepsen.faults.schedule import Fault
 from jepsen.simulated.mistakes import Mistake, kept_down
+from jepsen.simulated.system import stop_or_kill
 from raftlog.errors import CorruptLog, DiskFailed
 from raftlog.testing.disk import PowerCut
 from raftlog.testing.disk_nodes import Inode, SimDirectory
@@ -20,6 +21,8 @@ CALLS_MAX: Final = 300
 """A fault that interrupts a broker's startup does so within this many writes, syncs or other calls
 that change the disk, because a startup seldom makes more."""
 STARTS_MAX: Final = 5
+NEW_ADDRESS: Final = "new-address"
+STALE_US_MAX: Final = 4_000_000
 LOOK_US: Final = 300
 """A fault polls for offline replicas at this interval, which is about as long as a sync takes."""
 
@@ -115,8 +118,32 @@ class FolderModes(StartCrash):
             self._interrupt_starts()
 
 
+class NewAddress(StartCrash):
+    """Restarts a broker, which some of its peers then cannot reach for a while, as when DNS still
+    gives out the former address of a pod."""
+
+    def begin(self, system: Any) -> Any:
+        self._links = system.links
+        return super().begin(system)
+
+    async def run(self) -> None:
+        cluster, broker, random = self._cluster, self._broker, self.random
+        peers = [node for node in cluster.brokers if node != broker.node]
+        misled = sorted(random.sample(peers, random.randrange(1, len(peers))))
+        links = [link for peer in misled for link in ((broker.node, peer), (peer, broker.node))]
+        async with kept_down(cluster, broker):
+            if broker.running and random.random() < 0.7:
+                await stop_or_kill(broker)
+            self._end()
+            self._links.disturb("cut", links, self)
+        await cluster.sleep(random.randrange(STALE_US_MAX))
+        self._links.disturb("cut", (), self)
+        self._evidence = Evidence(broker.running, f"peers that could not reach it: {misled}")
+
+
 FAULTS: Final[dict[str, type[Fault]]] = {
     "start-crash": StartCrash,
     "late-mount": LateMount,
     "folder-modes": FolderModes,
+    NEW_ADDRESS: NewAddress,
 }

@@ -181,7 +181,7 @@ class FaultedBrokers:
     def terminate(self, node: int) -> None:
         broker = self.hold(node)
         if broker.running:
-            self.meanwhile(_stop(broker))
+            self.meanwhile(stop_or_kill(broker))
 
     def pause(self, node: int) -> None:
         process = self.cluster.brokers[node].process
@@ -217,7 +217,7 @@ def try_start(broker: SimBroker) -> None:
         broker.kill()
 
 
-async def _stop(broker: SimBroker) -> None:
+async def stop_or_kill(broker: SimBroker) -> None:
     """Shut a broker down, or kill it if a disk fault prevents this."""
     try:
         await broker.stop()

@@ -712,8 +712,8 @@ BALANCE: tuple[ConfigDef, ...] = (
         Scope.BROKER,
         Lenient(Whole(1, INT32), Whole(1, INT64)),
         "How often, in seconds, a broker checks for leaderships to return to their preferred "
-        "replicas. A broker that has started or reconnected gets its leaderships back sooner, "
-        "after ten seconds.",
+        "replicas. A broker that has started or reconnected gets its leaderships back after 35 "
+        "seconds, when DNS caches have its new address, and one that has stopped draining at once.",
         dynamic=True,
     ),
 )

@@ -232,6 +232,7 @@ class Broker:
             first_term=lowest_term(properties.recovery),
             fail=fail,
         )
+        self.draining.on_undrained = manager.preferred.undrained
         self.store_copy = BrokerStore(
             settings=settings,
             properties=properties,

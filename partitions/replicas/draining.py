@@ -87,6 +87,8 @@ class Draining:
         since."""
         self._task = PeriodicTask(reactor, "draining", self._check)
         self._due_us = self._search_us = 0
+        self.on_undrained: Callable[[ReplicaId], None] = lambda replica: None
+        """This is called with each peer that stops draining."""
         rpc.listen(TOPIC, BOOL, self._notified)
         engine.on_leadership = lambda group: self._check_soon()
         engine.reachability.drains = self.drains
@@ -128,6 +130,7 @@ class Draining:
             self._peers.add(sender.node)
         else:
             self._peers.discard(sender.node)
+            self.on_undrained(sender)
             self._check_soon()
 
     # --- this broker
@@ -239,10 +242,10 @@ class Draining:
     def _successor(self, group: Group) -> ReplicaId | None:
         """Choose the replica that takes over the Raft group, or return None if none can lead.
 
-        Prefer the one that clients reconnect to first, then the one with the fewest leaderships,
-        then the first in the assignment. Replicas that have failed to take over come last, and in
-        turns. They are also skipped for a while, unless this leader is about to stop, or takes no
-        writes anyway.
+        Prefer the one that clients can find first, then one that has never failed to take over,
+        then the one with the fewest leaderships, then the first in the assignment. Replicas that
+        have just failed are skipped, unless this leader is about to stop, or takes no writes
+        anyway. Then they come last, and in turns.
         """
         status = self._engine.reachability.status
         own = status(self._me.node)
@@ -261,9 +264,11 @@ class Draining:
             ]
         now = self._reactor.now_us()
 
-        def cost(voter: ReplicaId) -> tuple[int, int, int]:
+        def cost(voter: ReplicaId) -> tuple[int, int, int, int]:
             away_s = clients_away_us(self._engine, now, voter) // 1_000_000
-            return self._backoff.failed_us(voter), away_s, self._loads.get(voter, 0)
+            failed_us = self._backoff.failed_us(voter)
+            just_failed_us = -1 if self._backoff.allows(voter) else failed_us
+            return just_failed_us, away_s, failed_us, self._loads.get(voter, 0)
 
         chosen = min(able, key=cost, default=None)
         if chosen is not None:

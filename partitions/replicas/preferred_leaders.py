@@ -5,9 +5,10 @@ brokers, elections after failures do not. Periodically, leaders hand over to the
 if it is reliable and nearly up to date: the partition accepts no writes during the transfer.
 
 Starts and restarts do not wait for that interval. When a broker connects, preferred replicas
-campaign first where there is no leader. And until that broker has its partitions back, they are
-checked often; a broker that is still busy with its start gets none. While hundreds of partitions
-are still electing leaders, none is returned: a transfer is one more election.
+campaign first where there is no leader. It gets its other partitions back as soon as clients can
+find it (`CLIENTS_BACK_US`), unless it is still busy with its start. While hundreds of partitions
+are still electing leaders, none is returned: a transfer is one more election. A broker that has
+stopped draining gets its partitions back in the same way, but without the wait for clients.
 
 Nor do new partitions wait. With many at once, a replica may be ready and win the first election
 before the preferred one; it hands over as soon as that one has caught up.
@@ -42,7 +43,8 @@ RETURN_US = 1_000_000
 transfer to it, as their preferred replica."""
 SETTLE_US = threshold(20_000_000, tiny=(1000000,))
 """After a broker has reconnected, this one frequently looks for leaderships to give back to it.
-That continues for this long after the last one was found, because more elections may follow."""
+That continues for this long after clients can find that broker and the last leadership was found,
+because more elections may follow."""
 SCAN_US = 200
 """Between two scans for leaderships to transfer to preferred replicas, the broker waits this long
 for each partition that it has. Starting a broker takes longer with more partitions, so scanning at
@@ -50,9 +52,13 @@ a fixed interval meanwhile would have quadratic cost."""
 LAG_ENTRIES_MAX = 64
 """A leadership is transferred to the preferred replica only if that is at most this many entries
 behind, so that the appends in flight let it catch up."""
-CLIENTS_BACK_US = threshold(10_000_000, tiny=(500000,))
-"""Clients may take this long to reconnect to a broker that had failed (librdkafka's
-`reconnect.backoff.max.ms`). Until then, they could not write to partitions that it leads."""
+CLIENTS_BACK_US = threshold(35_000_000, tiny=(500000,))
+"""Clients may take this long to find a broker that has come back. Until then, they could not write
+to partitions that it leads.
+
+A restarted pod has a new address, and DNS caches give out the old one for 30 s (CoreDNS, the JVM).
+The rest is for the new record to be published, and for the client's next lookup. That also covers
+librdkafka's `reconnect.backoff.max.ms` of 10 s."""
 
 
 class PreferredLeaders:
@@ -83,8 +89,8 @@ class PreferredLeaders:
         """These reconnected brokers were ready to take back the leaderships for which they are the
         preferred replica, when that was last evaluated."""
         self._returned: dict[ReplicaId, int] = {}
-        """This maps each broker that may not have its leaderships back yet to the time when it
-        connected."""
+        """This maps each broker that may not have its leaderships back yet to the time from
+        which it may get them."""
         self._settled_us = 0
         self._owed: dict[ReplicaId | None, list[Group]] = {}
         """This maps each preferred replica to the Raft groups that it should lead, but that this
@@ -136,7 +142,15 @@ class PreferredLeaders:
         self._returns.step(self.campaign)
         self._backoff.review()
         self._backoff.forget(replica.node)
-        self._returned[replica] = self._scan_us = self._reactor.now_us()
+        self._return_to(replica, CLIENTS_BACK_US)
+
+    def undrained(self, replica: ReplicaId) -> None:
+        """Begin to return leaderships to a broker that has stopped draining."""
+        self._return_to(replica, 0)
+
+    def _return_to(self, replica: ReplicaId, delay_us: int) -> None:
+        self._scan_us = now_us = self._reactor.now_us()
+        self._returned[replica] = max(now_us + delay_us, self._returned.get(replica, 0))
         if not self._returns.is_due:
             self._returns.after(RETURN_US)
 
@@ -171,20 +185,24 @@ class PreferredLeaders:
         now_us = self._reactor.now_us()
         if self._returned and now_us >= self._scan_us:
             self._scan(now_us)
-        owed = self._owed
-        if not owed.keys().isdisjoint(self._returned):
+        # In a rolling restart, this broker may only get a returned broker's partitions later, from
+        # the next one that stops.
+        if any(
+            replica in self._owed or clients_away_us(self._engine, now_us, replica)
+            for replica in self._returned
+        ):
             self._settled_us = now_us + SETTLE_US
         self._returned = {
-            replica: since_us
-            for replica, since_us in self._returned.items()
-            if now_us < self._settled_us
+            replica: due_us
+            for replica, due_us in self._returned.items()
+            if self._interval_us
+            and now_us < min(self._settled_us, due_us + self._interval_us)
             and self._engine.reachability.is_up(replica)
-            and now_us < since_us + self._interval_us
         }
         receivers = [
             replica
-            for replica, since_us in self._returned.items()
-            if now_us >= since_us + CLIENTS_BACK_US
+            for replica, due_us in self._returned.items()
+            if now_us >= due_us
             and self._engine.reachability.keeps_up(replica)
             and not self._is_electing
         ]
@@ -242,8 +260,7 @@ def _transfer(turns: TransferTurns, search: Callable[[], list[Group]]) -> int:
 
 
 def clients_away_us(engine: Engine, now_us: int, replica: ReplicaId) -> int:
-    """Return how much longer clients may take to reconnect to the broker of `replica` after its
-    outage."""
+    """Return how much longer clients may take to find the broker of `replica` after its outage."""
     back_us = engine.reachability.back_us(replica)
     return 0 if back_us is None else max(0, back_us + CLIENTS_BACK_US - now_us)
 

@@ -32,7 +32,7 @@ from metadata.quorum.position import CatchUps
 from metadata.rpc import OnAnswer, Rpc, RpcAnswer
 from partitions.replicas.isr import IsrTracker
 from partitions.replicas.manager import ReplicaManager
-from partitions.replicas.preferred_leaders import obstacle
+from partitions.replicas.preferred_leaders import clients_away_us, obstacle
 from partitions.replicas.replica import PartitionReplica
 from raftlog.backoff import Backoff
 from raftlog.boundary import PeriodicTask
@@ -239,6 +239,7 @@ class _Move:
         if group.node.transferring:
             return
         self._transfers.review()
+        others.sort(key=partial(clients_away_us, shared.engine, shared.reactor.now_us()))
         for may_drain in (False, True):
             for voter in filter(self._transfers.allows, others):
                 if obstacle(shared.engine, group, voter, may_drain=may_drain) is None:

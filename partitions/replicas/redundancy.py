@@ -2,7 +2,8 @@
 
 Only a Raft group's leader knows how far its followers are. So `Redundancy.lagging` covers the
 groups that this broker leads, and `Redundancy.risks` asks all brokers. Both judge the replicas by
-`reliability`.
+`reliability`. A leader only knows its own connections, so `risks` also asks each broker whom it
+hears: those that stay must be able to elect a leader among themselves.
 """
 
 from __future__ import annotations
@@ -16,10 +17,12 @@ from metadata.cluster.decisions.stops import others_stopping
 from metadata.cluster.image import MetadataImage
 from metadata.quorum.groups import STORE_GROUP
 from metadata.rpc import UNREACHABLE, UNSUPPORTED, OnAnswer, Rpc, RpcAnswer
+from partitions.replicas import broken_links
+from partitions.replicas.broken_links import BrokenLink, among, count_connected
 from partitions.replicas.expected import expected_replicas
 from partitions.replicas.min_insync import reachable_minimum
-from partitions.replicas.reliability import find_flaw
-from raftlog.cbor_schema import Int, Items, tuple_of
+from partitions.replicas.reliability import find_flaw, status_flaw
+from raftlog.cbor_schema import ANYTHING, Int, Items, tuple_of
 from raftlog.engine import Engine, Group
 from raftlog.engine.reachability import WELL
 from raftlog.types import METADATA_GROUP, ReplicaId, Role
@@ -73,11 +76,14 @@ class StopRisk(NamedTuple):
     """These brokers have other replicas of the partition, and are shutting down."""
     not_storing: tuple[int, ...] = ()
     """These brokers have other replicas of the partition, and their disks are full or hang."""
+    links: tuple[BrokenLink, ...] = ()
+    """These pairs of brokers run, but are not connected to each other."""
 
     @property
     def brokers(self) -> list[int]:
         """The ids of all brokers that have to recover or catch up before the stop is safe."""
-        return sorted({*self.down, *self.behind, *self.stopping, *self.leaving, *self.not_storing})
+        unwell = {*self.down, *self.behind, *self.stopping, *self.leaving, *self.not_storing}
+        return sorted(unwell.union(*[(link.low, link.high) for link in self.links]))
 
     @property
     def reason(self) -> str:
@@ -87,6 +93,7 @@ class StopRisk(NamedTuple):
         missed += [f"broker {node} has reserved a stop" for node in self.stopping]
         missed += [f"broker {node} is shutting down" for node in self.leaving]
         missed += [f"the disk of broker {node} is full or hangs" for node in self.not_storing]
+        missed += map(str, self.links)
         is_explained = self.cause is RiskCause.OTHERS_BEHIND and bool(missed)
         return ", and ".join(missed if is_explained else [self.cause.value, *missed])
 
@@ -123,6 +130,7 @@ class Redundancy:
         self._image = image
         self._min_insync = min_insync
         rpc.serve(OPERATION, _NODES, self._serve)
+        rpc.serve(broken_links.OPERATION, ANYTHING, self._serve_links)
 
     def lagging(self) -> list[Lag]:
         """Return the Raft groups led here that have replicas which are not in sync. During a
@@ -150,20 +158,25 @@ class Redundancy:
         """
         brokers = sorted(self._image().brokers)
         answers: dict[int, RpcAnswer] = {}
+        heard: dict[int, RpcAnswer] = {}
 
-        def answered(asked: int, answer: RpcAnswer) -> None:
-            answers[asked] = answer
-            if len(answers) == len(brokers):
-                on_done(self._risks(nodes, machine or nodes, answers))
+        def answered(into: dict[int, RpcAnswer], asked: int, answer: RpcAnswer) -> None:
+            into[asked] = answer
+            if len(answers) == len(heard) == len(brokers):
+                on_done(self._risks(nodes, machine or nodes, answers, heard))
 
         if not brokers:
             on_done([StopRisk(QUORUMS[METADATA_GROUP], 0, RiskCause.NO_LEADER)])
         for asked in brokers:
+            take, take_links = partial(answered, answers, asked), partial(answered, heard, asked)
             if self._engine.reachability.is_up_node(asked):
-                take = partial(answered, asked)
                 self._rpc.call(asked, OPERATION, list(nodes), take, ASK_US, _ANSWER)
+                self._rpc.call(
+                    asked, broken_links.OPERATION, [], take_links, ASK_US, broken_links.ANSWER
+                )
             else:
-                answered(asked, RpcAnswer(error=UNREACHABLE))
+                take(RpcAnswer(error=UNREACHABLE))
+                take_links(RpcAnswer(error=UNREACHABLE))
 
     def _led(self) -> Iterator[Group]:
         for group in self._engine.groups.values():
@@ -185,6 +198,9 @@ class Redundancy:
             else:
                 safe.append(group.id)
         on_answer(RpcAnswer([safe, waiting, too_few]))
+
+    def _serve_links(self, sender: ReplicaId, arguments: object, on_answer: OnAnswer) -> None:
+        on_answer(RpcAnswer(broken_links.heard_peers(self._engine.reachability)))
 
     def _missed(self, group: Group, minimum: int, nodes: Collection[int]) -> list[int] | None:
         """Return the brokers that have to catch up or recover before the Raft group stays writable
@@ -228,19 +244,25 @@ class Redundancy:
         return group.id == METADATA_GROUP or not status.refuses_clients
 
     def _risks(
-        self, nodes: Collection[int], machine: Collection[int], answers: dict[int, RpcAnswer]
+        self,
+        nodes: Collection[int],
+        machine: Collection[int],
+        answers: dict[int, RpcAnswer],
+        heard: dict[int, RpcAnswer],
     ) -> list[StopRisk]:
         """Combine the brokers' answers into the list of Raft groups that could become unwritable if
         the brokers `nodes` stopped. A group with a replica on `nodes` is listed unless its leader
-        has answered that it can do without them."""
+        has answered that it can do without them, and enough of the others are connected to each
+        other. `heard` has the brokers' answers about their links."""
         image = self._image()
         is_mixed = any(answer.error == UNSUPPORTED for answer in answers.values())
         unknown = RiskCause.EARLIER_RELEASE if is_mixed else RiskCause.NO_LEADER
-        up = {node for node, answer in answers.items() if answer.error != UNREACHABLE}
+        up = {n for n in answers if UNREACHABLE not in (answers[n].error, heard[n].error)}
+        links = broken_links.find_broken({n: a.value for n, a in heard.items() if a.error is None})
         found = {
             group: (unknown, sorted(holders - up))
-            for group, holders in self._holders(image)
-            if not holders.isdisjoint(nodes)
+            for group, (new, old) in self._memberships(image)
+            if not (holders := {each.node for each in (*new, *old)}).isdisjoint(nodes)
         }
         silent = answers.keys() - up - set(nodes)
         given = [answer.value for answer in answers.values() if answer.error is None]
@@ -255,15 +277,47 @@ class Redundancy:
             for group in too_few:
                 voters = self._voters(image, group)
                 found[group] = _why_too_few(voters, minimum(group), nodes, machine), []
-        risks = []
-        for group, (cause, missed) in found.items():
-            if name := _name(image, group):
-                risks.append(self._explained(StopRisk(*name, cause), missed, up))
+        risks = {
+            group: self._explained(StopRisk(*name, cause), missed, up)
+            for group, (cause, missed) in found.items()
+            if (name := _name(image, group))
+        }
+        for group, needed in self._split(image, among(links, up.difference(nodes)), nodes, up):
+            # A cause that `--ignore-unreplicated` accepts must not hide this one.
+            is_open = group not in risks or risks[group].cause is RiskCause.TOO_FEW_REPLICAS
+            if is_open and (name := _name(image, group)):
+                risks[group] = StopRisk(*name, RiskCause.OTHERS_BEHIND, links=needed)
+        listed = list(risks.values())
         if others := others_stopping(image, nodes):
-            risks.append(
+            listed.append(
                 StopRisk(QUORUMS[METADATA_GROUP], 0, RiskCause.OTHERS_BEHIND, stopping=others)
             )
-        return sorted(risks, key=lambda risk: risk[:2])
+        return sorted(listed, key=lambda risk: risk[:2])
+
+    def _split(
+        self, image: MetadataImage, links: list[BrokenLink], nodes: Collection[int], up: Set[int]
+    ) -> Iterator[tuple[int, tuple[BrokenLink, ...]]]:
+        """Yield each Raft group that needs some of the broken `links` to take writes without the
+        brokers `nodes`, with those links. During a move, the old and the new voters both count."""
+        if not links:
+            return
+        minimum, reach = self._minimums(image), self._engine.reachability
+
+        @cache
+        def connected(staying: frozenset[int]) -> tuple[int, tuple[BrokenLink, ...]]:
+            return count_connected(links, staying), tuple(among(links, staying))
+
+        for group, memberships in self._memberships(image):
+            for voters in memberships:
+                others = [each for each in voters if each.node not in nodes]
+                majority = len(voters) // 2 + 1
+                if not majority <= len(others) < len(voters):
+                    continue
+                needed = max(majority, minimum(group) if minimum(group) <= len(others) else 0)
+                able = [v.node for v in others if v.node in up and not status_flaw(reach, v, group)]
+                count, broken = connected(frozenset(able))
+                if broken and count < needed:
+                    yield group, broken
 
     def _needed_among(
         self, silent: Set[int], image: MetadataImage, group: int, nodes: Collection[int]
@@ -296,16 +350,18 @@ class Redundancy:
             not_storing=tuple([node for node in unwell if not unwell[node].is_stopping]),
         )
 
-    def _holders(self, image: MetadataImage) -> Iterator[tuple[int, set[int]]]:
-        """Yield the id of each Raft group, with the ids of the brokers that are its voters or are
-        about to become voters."""
+    def _memberships(
+        self, image: MetadataImage
+    ) -> Iterator[tuple[int, tuple[Collection[ReplicaId], Collection[ReplicaId]]]]:
+        """Yield the id of each Raft group, with its new and its old voters. The latter are empty
+        unless the voters are changing."""
         for number in QUORUMS:
             if (group := self._engine.groups.get(number)) is not None:
                 members = group.node.configuration
-                yield number, {each.node for each in (*members.voters, *members.outgoing)}
+                yield number, (members.voters, members.outgoing)
         for topic in image.topics.values():
             for one in topic.partitions:
-                yield one.group, {each.node for each in (*one.replicas, *one.former)}
+                yield one.group, (one.replicas, one.former)
 
 
 def _why_too_few(

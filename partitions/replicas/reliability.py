@@ -14,6 +14,7 @@ from typing import Final
 
 from raftlog.core.progress import Progress, ProgressState
 from raftlog.engine import Engine, Group
+from raftlog.engine.reachability import PeerReachability
 from raftlog.types import METADATA_GROUP, ReplicaId
 
 LAG_MAX_US: Final = 2_000_000
@@ -66,16 +67,25 @@ def find_flaw(
     reach = engine.reachability
     if not reach.hears(replica):
         return Flaw.DISCONNECTED
-    if reach.is_offline(replica, group.id):
+    if flaw := status_flaw(reach, replica, group.id, needs_space=needs_space):
+        return flaw
+    if replica == group.node.me:
+        return None
+    progress = group.node.progress.get(replica)
+    return None if progress is not None and is_close(engine, group, progress) else Flaw.BEHIND
+
+
+def status_flaw(
+    reach: PeerReachability, replica: ReplicaId, group_id: int, *, needs_space: bool = True
+) -> Flaw | None:
+    """Return the flaw that the broker of `replica` has announced, which not only leaders know."""
+    if reach.is_offline(replica, group_id):
         return Flaw.OFFLINE
     status = reach.status(replica.node)
     if status.is_stopping:
         return Flaw.STOPPING
     if status.disk_hangs:
         return Flaw.DISK_HANGS
-    if status.refuses_leaders and needs_space and group.id != METADATA_GROUP:
+    if status.refuses_leaders and needs_space and group_id != METADATA_GROUP:
         return Flaw.DISK_FULL
-    if replica == group.node.me:
-        return None
-    progress = group.node.progress.get(replica)
-    return None if progress is not None and is_close(engine, group, progress) else Flaw.BEHIND
+    return None

@@ -117,7 +117,7 @@ class PeerReachability:
         return peer is not None and peer.replica == replica and peer.unheard > self.unheard_max
 
     def back_us(self, replica: ReplicaId) -> int | None:
-        """Return when the peer `replica` last reconnected, or None if it never did."""
+        """Return when the peer `replica` last came back, or None if it was never away."""
         peer = self.peers.get(replica.node)
         return None if peer is None or peer.replica != replica else peer.back_us
 

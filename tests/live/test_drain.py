@@ -42,13 +42,10 @@ def test_a_broker_is_drained_and_stays_so_until_that_is_undone(
     assert "draining" in quorate.succeeds("broker", "drain", str(node))
     assert node not in wait_for_leaders(cluster, "t")
 
-    quorate.succeeds(
-        "config", "set", "--cluster", "leader.imbalance.check.interval.seconds=1", "-o", "json"
-    )
     found = json.loads(quorate.succeeds("broker", "drain", str(node), "--undo", "-o", "json"))
     assert found == {"broker": node, "draining": False}
     seen = cluster.brokers[other].kafka
-    wait_for(lambda: leaders(seen, "t").count(node) == PARTITIONS // 3, 60, "its leaderships")
+    wait_for(lambda: leaders(seen, "t").count(node) == PARTITIONS // 3, 90, "its leaderships")
 
 
 def test_what_cannot_be_moved_is_named(cluster: Cluster, quorate: Command) -> None:

@@ -2,7 +2,8 @@
 writes must still succeed after that broker has stopped.
 
 Up to two of the three brokers have a fault, such as a full disk. Nothing is written while the
-faults begin, so `can-stop` cannot rely on replica lag to detect them.
+faults begin, so `can-stop` cannot rely on replica lag to detect them. A broker that has `moved` was
+restarted at a new address, which some peers do not know yet.
 """
 
 from __future__ import annotations
@@ -20,9 +21,11 @@ from partitions.testing.copies import settle
 from partitions.testing.network import US
 from partitions.testing.tasks import Promise
 
-FAULTS: Final = ("disk-full", "disk-low", "disk-hang", "drained", "kill", "cut")
+FAULTS: Final = ("disk-full", "disk-low", "disk-hang", "drained", "kill", "cut", "moved")
 NOTICE_US: Final = 3 * US // 2
 """A broker notices a full disk within this time, because it checks its disk once a second."""
+REJOIN_US: Final = 5 * US
+"""A restarted broker has connected to its peers and caught up within this time."""
 
 
 class StopScript:
@@ -38,6 +41,8 @@ class StopScript:
         self._random = random
         self._cluster = SimCluster(seed, 3, whole_trace=False)
         names = random.choices(FAULTS, k=random.randrange(3)) if faults is None else faults
+        if faults is None and "moved" in names and random.random() < 0.5:
+            names = ("moved", "moved")  # as in a rolling restart
         victims = random.sample(sorted(self._cluster.brokers), len(names))
         self._faults = dict(zip(victims, names, strict=True))
 
@@ -56,6 +61,9 @@ class StopScript:
         await cluster.client().create_topic(TOPIC, PARTITIONS, 3)
         await settle(cluster, TOPIC, PARTITIONS)
         for node, name in self._faults.items():
+            if name == "moved":
+                await self._move(cluster.brokers[node])
+        for node, name in self._faults.items():
             self._begin(name, cluster.brokers[node])
         await cluster.sleep(NOTICE_US + SLOW_AFTER_US * ("disk-hang" in self._faults.values()))
         # The healthy brokers come first, since the cluster is likelier to need them.
@@ -72,6 +80,15 @@ class StopScript:
                 detail = f"broker {broker.node} could stop beside {self._faults}: {failures[0]}"
                 findings.add("unsafe-stop", detail)
             return
+
+    async def _move(self, broker: SimBroker) -> None:
+        """Restart a broker, which one peer then cannot reach: another one that moves, if any."""
+        peers = [node for node in self._cluster.brokers if node != broker.node]
+        moving = [node for node in peers if self._faults.get(node) == "moved"]
+        await broker.stop()
+        self._cluster.cut_link(broker.node, self._random.choice(moving or peers))
+        broker.start()
+        await self._cluster.sleep(REJOIN_US)
 
     def _begin(self, name: str, broker: SimBroker) -> None:
         if name in ("disk-full", "disk-low"):

@@ -32,6 +32,9 @@ STOPPED_FACTOR = 10
 """The timeout after which a silent peer is disconnected is multiplied by this factor if the peer's
 kernel still acknowledges TCP data. Its process is then only slow or stopped, and a new connection
 would add to its work."""
+START_US = 30_000_000
+"""A peer that first connects within this time of this node's start was running already, or has
+started together with it. One that connects later has been away."""
 MANY_GROUPS = threshold(256, tiny=(1, 4))
 """With this many Raft groups or more, the engine avoids restarting the timers of all idle groups at
 once.
@@ -133,9 +136,12 @@ class PeerLinks:
         groups, and queue the groups that this node leads for inclusion in the one heartbeat that
         the two nodes share."""
         peer = self._peers.get(replica.node)
+        was_away = peer is not None or self.beats * self._timing.heartbeat_us > START_US
         if peer is None or peer.replica != replica:
             peer = self._peers[replica.node] = Peer(replica)
         peer.connected(self._reactor.now_us())
+        if was_away:
+            peer.back_us = self._reactor.now_us()
         self._waiting.pop(replica.node, None)
         self._reach.version += 1
         self._send_offline(replica.node)

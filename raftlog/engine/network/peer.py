@@ -60,7 +60,8 @@ class Peer:
         self.replica = replica
         self.up = False
         self.back_us: int | None = None
-        """The peer last reconnected at this time. It is None if the peer never did."""
+        """When the peer's node last came back, with whichever directory, or None if it was never
+        away."""
         self.sequence = 0
         self.fresh_from = 1
         """Both nodes keep a list of the Raft groups whose heartbeats are replaced by one heartbeat
@@ -109,8 +110,6 @@ class Peer:
     def connected(self, now_us: int) -> None:
         """Mark the peer as connected, and as heard from at `now_us`. On a new connection, the
         heartbeat between the two nodes does not stand in for any Raft group yet."""
-        if self.sequence:
-            self.back_us = now_us
         self.up = True
         self.unheard = 0
         self.acked_us = self.heard_us = now_us

@@ -20,6 +20,7 @@ MUTANTS = {
     ("disk-full",): (StatusNotices, "set_disk", lambda *given, **named: None),
     ("disk-low", "disk-low"): (Redundancy, "_takes_writes", lambda *given: True),
     ("disk-low", "drained"): (draining, "WELL", None),
+    ("moved", "moved"): (Redundancy, "_split", lambda *given: ()),
 }
 
 
@@ -30,7 +31,7 @@ def verdict_of(check):
 
 
 @pytest.mark.parametrize(
-    "faults", [(), ("kill",), ("cut",), ("disk-hang",), *MUTANTS], ids="+".join
+    "faults", [(), ("kill",), ("cut",), ("disk-hang",), ("moved",), *MUTANTS], ids="+".join
 )
 def test_writes_go_on_after_a_permitted_stop(faults):
     verdict = verdict_of(StopScript(1, Random(1), faults))

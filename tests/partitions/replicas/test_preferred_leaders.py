@@ -65,6 +65,7 @@ def test_leaderships_come_back_when_the_elections_of_many_partitions_make_no_mor
     async def work() -> None:
         await unbalance(cluster)
         leaderless.extend([SimpleNamespace(id=1_000, node=node)] * 40)
+        leaderless.extend(leaderless[:1] * (preferred_leaders.CLIENTS_BACK_US // 500_000))
         while len(leaderless) > 10:
             leaderless.pop()
             await cluster.sleep(500_000)
@@ -96,6 +97,84 @@ def test_leaderships_come_back_and_no_write_is_lost() -> None:
     cluster.run(work())
 
 
+@pytest.mark.parametrize("interval_s", ["1", "20", "300"])
+def test_in_a_rolling_restart_a_broker_leads_once_dns_caches_have_expired(interval_s) -> None:
+    cluster = SimCluster(1, 3, settings={SETTING: interval_s})
+    cluster.start()
+
+    async def work() -> None:
+        await cluster.client().create_topic("t", PARTITIONS, 3)
+        await wait_until_led(cluster)
+        started_us = {}
+        for node, seconds in ((3, 5), (2, 27), (1, 38)):
+            await cluster.brokers[node].stop()
+            cluster.brokers[node].start()
+            started_us[node] = cluster.reactor.now_us()
+            for _ in range(seconds):
+                await cluster.sleep(1_000_000)
+                cached_us = cluster.reactor.now_us() - 30_000_000
+                assert all(
+                    started_us.get(each, cached_us) <= cached_us for each in leaders(cluster)
+                )
+        assert leaders(cluster) == preferred_nodes(cluster)
+
+    cluster.run(work())
+
+
+def test_leaderships_come_back_that_a_broker_only_got_from_the_next_one_to_stop() -> None:
+    cluster = SimCluster(1, 3)
+    cluster.start()
+
+    async def work() -> None:
+        await cluster.client().create_topic("t", 1, 3)
+        await cluster.sleep(25_000_000)
+        preferred = cluster.leader("t", 0)
+        for seconds in (25, 15):
+            leader = cluster.leader("t", 0)
+            await leader.stop()
+            leader.start()
+            await cluster.sleep(seconds * 1_000_000)
+        assert cluster.leader("t", 0) is preferred
+
+    cluster.run(work())
+
+
+def test_a_broker_that_starts_late_counts_as_one_that_was_away() -> None:
+    cluster = SimCluster(1, 3)
+    cluster.brokers[1].start()
+    cluster.brokers[2].start()
+
+    async def work() -> None:
+        await cluster.sleep(40_000_000)
+        cluster.start()
+        await cluster.all_alive()
+        engine = cluster.brokers[1].broker.engine
+        early, late = (
+            preferred_leaders.clients_away_us(engine, engine.reactor.now_us(), each.replica)
+            for each in cluster.running()[1:]
+        )
+        assert early == 0 and late > 30_000_000
+
+    cluster.run(work())
+
+
+def test_leaderships_come_back_within_seconds_when_a_broker_stops_draining() -> None:
+    cluster = SimCluster(1, 3)
+    cluster.start()
+
+    async def work() -> None:
+        await cluster.client().create_topic("t", PARTITIONS, 3)
+        await cluster.sleep(25_000_000)
+        for is_draining in (True, False):
+            for node in (1, 2):
+                cluster.brokers[node].broker.draining.want(is_draining)
+            await cluster.sleep(3_000_000)
+            expected = [3] * PARTITIONS if is_draining else preferred_nodes(cluster)
+            assert leaders(cluster) == expected
+
+    cluster.run(work())
+
+
 def test_leaderships_stay_where_they_are_when_it_is_disabled() -> None:
     settings = {SETTING: "1", ENABLED: "false"}
     cluster = SimCluster(2, 3, settings=settings)
@@ -103,7 +182,7 @@ def test_leaderships_stay_where_they_are_when_it_is_disabled() -> None:
 
     async def work() -> None:
         await unbalance(cluster)
-        await cluster.sleep(20_000_000)
+        await cluster.sleep(preferred_leaders.CLIENTS_BACK_US + 5_000_000)
         assert 1 not in leaders(cluster)
 
     cluster.run(work())
@@ -130,13 +209,13 @@ def test_leaderships_come_back_once_it_is_enabled_and_stay_once_it_is_not() -> N
     async def work() -> None:
         await unbalance(cluster)
         await switch("true")
-        await cluster.sleep(10_000_000)
+        await cluster.sleep(preferred_leaders.CLIENTS_BACK_US)
         assert leaders(cluster) == preferred_nodes(cluster)
         await switch(None)
         cluster.brokers[1].kill()
         await cluster.sleep(3_000_000)
         cluster.brokers[1].start()
-        await cluster.sleep(20_000_000)
+        await cluster.sleep(preferred_leaders.CLIENTS_BACK_US + 5_000_000)
         assert 1 not in leaders(cluster)
 
     cluster.run(work())
@@ -236,6 +315,7 @@ def test_one_check_moves_a_bounded_number(monkeypatch: pytest.MonkeyPatch) -> No
 
     async def work() -> None:
         await unbalance(cluster)
+        monkeypatch.setattr(preferred_leaders, "CLIENTS_BACK_US", 1)
         for broker in cluster.running():
             moves = broker.broker.manager.preferred
             before = sum(g.node.transferring for g in broker.broker.engine.groups.values())
@@ -286,11 +366,11 @@ def test_with_more_partitions_they_are_searched_less_often_and_still_come_back(m
     async def work() -> None:
         await unbalance(cluster)
         monkeypatch.setattr(preferred_leaders.PreferredLeaders, "_scan", counted)
-        await cluster.sleep(15_000_000)
+        await cluster.sleep(preferred_leaders.CLIENTS_BACK_US + 5_000_000)
 
     cluster.run(work())
     assert leaders(cluster) == preferred_nodes(cluster)
-    assert 2 <= len(scans) <= 3
+    assert 7 <= len(scans) <= 8
 
 
 @pytest.mark.parametrize("is_mutant", [False, True])

@@ -103,7 +103,7 @@ def test_a_sync_that_hangs_on_the_loop_moves_the_leaderships_and_the_broker_retu
     offset = cluster.run(client.produce("t", 0, batch_of(b"meanwhile")), limit_us=20 * US)
     assert sick.process.paused
     assert within(cluster, 40, lambda: not sick.process.paused)
-    assert within(cluster, 30, lambda: is_ready(sick) and cluster.leader("t", 0) is sick)
+    assert within(cluster, 55, lambda: is_ready(sick) and cluster.leader("t", 0) is sick)
     assert b"meanwhile" in cluster.run(client.fetch("t", 0, offset)).records
     assert not sick.broker.warnings() and not cluster.world.endings
 

@@ -15,7 +15,7 @@ from partitions.broker.operations import sources_of
 from partitions.ops import collector, endpoints, http, stopping
 from partitions.ops.health import CertificateExpiry
 from partitions.ops.requests import RequestCounters
-from partitions.replicas import redundancy
+from partitions.replicas import broken_links, redundancy
 from partitions.replicas.redundancy import RiskCause, StopRisk, is_in_sync
 from partitions.replicas.reliability import LAG_MAX_US, find_flaw
 from partitions.testing import SimCluster
@@ -277,6 +277,49 @@ def test_a_broker_that_has_just_frozen_does_not_count(simulated, monkeypatch, is
     simulated.controller().broker.partitions.redundancy.risks([other], found.append)
     simulated.run(until(simulated, lambda: bool(found), 5 * SECOND_US))
     assert [each.reason for each in found[0]] == ([] if is_mutant else [f"broker {frozen} is down"])
+
+
+def cut_between_followers(cluster: SimCluster) -> None:
+    """Broker 1 leads everything and reaches all others, but 2 and 3 do not reach each other."""
+
+    async def story():
+        for broker in cluster.running()[1:]:
+            broker.broker.draining.want(True)
+        await cluster.sleep(3 * SECOND_US)
+        cluster.cut_link(2, 3)
+        await cluster.sleep(3 * SECOND_US)
+
+    cluster.run(story())
+
+
+@pytest.mark.parametrize("earlier", [(), (2,), (2, 3)])
+def test_the_brokers_that_stay_must_reach_each_other(quorate, simulated, earlier):
+    words = "topic create t -p 1 -r 3 --config min.insync.replicas=3"
+    assert quorate(*words.split()).code == ExitCode.OK
+    for node in earlier:
+        del simulated.brokers[node].broker.rpc._handlers[broken_links.OPERATION]
+    cut_between_followers(simulated)
+    code, found = document(quorate, "broker can-stop 1 --ignore-unreplicated")
+    if earlier == (2, 3):
+        assert code == ExitCode.OK
+        return
+    needing = [("__cluster_metadata", "others_behind"), ("t", "others_behind")]
+    assert (code, risks_of(found), found["risks"][1]["brokers"]) == (1, needing, [2, 3])
+    assert found["risks"][1]["reason"].startswith("brokers 2 and 3 cannot connect to each other")
+    simulated.heal()
+    assert document(quorate, "broker can-stop 1 --ignore-unreplicated --wait 9s")[0] == ExitCode.OK
+
+
+def test_a_broken_link_is_no_risk_if_a_majority_can_do_without_it(quorate, quiet, monkeypatch):
+    cluster = SimCluster(1, 5)
+    cluster.start()
+    cluster.run(cluster.all_alive())
+    send_commands_to(cluster, monkeypatch)
+    cut_between_followers(cluster)
+    assert quorate("broker", "can-stop", "1").code == ExitCode.OK
+    cluster.brokers[5].kill()
+    refused = quorate("broker", "can-stop", "1")
+    assert refused.code == ExitCode.FAILED and "2 and 3 cannot connect" in refused.out
 
 
 def test_a_full_disk_is_named_as_the_reason_not_to_stop(quorate, simulated):
