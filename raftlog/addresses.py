@@ -25,7 +25,11 @@ class Address(NamedTuple):
     port: int
 
     def __str__(self) -> str:
-        return join(self.host, self.port)
+        return "an unknown address" if self == NO_ADDRESS else join(self.host, self.port)
+
+
+NO_ADDRESS = Address("", -1)
+"""What Kafka's responses have in place of a broker's address if there is none."""
 
 
 def split(address: str, *, to_bind: bool = False) -> tuple[str, int]:

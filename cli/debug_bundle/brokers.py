@@ -14,7 +14,7 @@ from partitions.tools.admin.broker_views import BrokerView, Found
 from partitions.tools.admin.cluster_description import describe
 from partitions.tools.admin.configs import BROKER, TOPIC, SettingValue, given
 from partitions.tools.admin.error_codes import code_name
-from raftlog.addresses import Address, join
+from raftlog.addresses import Address
 
 TOPICS_PER_REQUEST = 100
 TOPICS_MAX = 2_000
@@ -113,7 +113,7 @@ async def _cluster(asked: QueriedBroker, client: Client, address: Address) -> di
         "brokers": [
             {
                 "id": each.broker_id,
-                "address": join(each.host, each.port),
+                "address": str(Address(each.host, each.port)),
                 "rack": each.rack,
                 "fenced": each.is_fenced,
             }

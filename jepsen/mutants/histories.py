@@ -59,6 +59,13 @@ def reuse_forgotten_group_ids(patch: Patch) -> None:
 
 
 @mutant()
+def list_brokers_from_before_a_restore(patch: Patch) -> None:
+    """Plant a bug: a restored cluster gives clients the addresses that brokers had in the
+    snapshots. In a clone, these are the original's."""
+    patch.setattr(recoveries, "_without_listeners", lambda image: [])
+
+
+@mutant()
 def reuse_forgotten_producer_ids(patch: Patch) -> None:
     """Plant a bug: after a cluster is restored from disk snapshots, producer ids continue from the
     snapshot's counter, so the ids issued since the snapshot are issued again."""

@@ -74,6 +74,7 @@ class BrokerRegistered:
     incarnation: bytes
     """16 random bytes, new with every start of the process."""
     listeners: tuple[AdvertisedListener, ...]
+    """Empty from a restore or a forced recovery until the broker registers again."""
     peer_host: str
     peer_port: int
     rack: str | None

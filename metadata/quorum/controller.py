@@ -210,7 +210,7 @@ class Controller:
             )
         if (term := self._app.group.node.term) >= TERM_JUMP:
             self._deciding.decide(
-                lambda image: decide.skip_forgotten_groups(image, term),
+                lambda image: decide.begin_history(image, term),
                 lambda result: None,
                 _log_failure,
             )

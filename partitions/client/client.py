@@ -30,7 +30,7 @@ from partitions.client.routing import (
 from partitions.errors import ErrorCode
 from partitions.wire import ApiKey
 from partitions.wire.apikeys import OWN_SOFTWARE
-from raftlog.addresses import Address
+from raftlog.addresses import NO_ADDRESS, Address
 
 K = TypeVar("K")
 T = TypeVar("T")
@@ -263,6 +263,9 @@ class Client:
             raise
 
     async def _connect(self, address: Address, timeout_s: float) -> ClientConnection:
+        if address == NO_ADDRESS:
+            reason = "it has not registered since the cluster was restored or recovered"
+            raise ClientError(reason, FailureStage.UNREACHABLE, address=address)
         connection = self._connections.get(address)
         if connection is not None and connection.is_closed:
             self._offered.pop(connection, None)

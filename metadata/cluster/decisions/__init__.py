@@ -50,7 +50,7 @@ from metadata.cluster.decisions.pending_operations import reassign_all
 from metadata.cluster.decisions.placement import PlacementCandidate, place
 from metadata.cluster.decisions.producer_ids import BLOCK_SIZE, ProducerIdBlock, allot_producer_ids
 from metadata.cluster.decisions.quotas import alter_quotas
-from metadata.cluster.decisions.recoveries import skip_forgotten_groups
+from metadata.cluster.decisions.recoveries import begin_history
 from metadata.cluster.decisions.sessions import BrokerSessions
 from metadata.cluster.decisions.topics import (
     Capacity,
@@ -72,6 +72,7 @@ from metadata.cluster.decisions.voters import (
 )
 
 __all__ = [
+    "begin_history",
     "BLOCK_SIZE",
     "BrokerHeartbeat",
     "BrokerHeartbeatReply",
@@ -117,6 +118,5 @@ __all__ = [
     "remove_voter",
     "replace_voter",
     "settle",
-    "skip_forgotten_groups",
     "unconfirmed",
 ]

@@ -52,6 +52,11 @@ class BrokerImage:
         return self.registration.epoch
 
     @property
+    def has_listeners(self) -> bool:
+        """False until the broker has registered after a restore or a forced recovery."""
+        return bool(self.registration.listeners)
+
+    @property
     def replica(self) -> ReplicaId:
         """Return the replica id, (node, directory), of any replica that is placed on this
         broker."""

@@ -109,11 +109,12 @@ def _state(member: QuorumMember) -> schema.ReplicaState:
 
 
 def _nodes(image: MetadataImage, view: QuorumView) -> list[schema.Node]:
-    """Return the peer addresses of the voters, leaving out any voter that has never registered."""
+    """Return the peer addresses of the voters, leaving out any voter that has not registered, or
+    not since a restore."""
     found = []
     for voter in view.voters:
         broker = image.brokers.get(voter.node)
-        if broker is not None:
+        if broker is not None and broker.has_listeners:
             mine = broker.registration
             address = schema.Listener(name=PEER_LISTENER, host=mine.peer_host, port=mine.peer_port)
             found.append(schema.Node(node_id=voter.node, listeners=[address]))

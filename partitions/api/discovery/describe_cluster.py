@@ -3,12 +3,15 @@ tools."""
 
 from __future__ import annotations
 
+from metadata.cluster.image import MetadataImage
 from partitions.api.discovery.metadata import broker_list, controller_node, reachable_brokers
 from partitions.api.discovery.services import DiscoveryServices
 from partitions.api.framework.authorization import NOT_ASKED
 from partitions.api.framework.context import RequestContext
 from partitions.errors import ErrorCode, KafkaError
 from partitions.wire import describe_cluster as schema
+from partitions.wire import metadata as listing
+from raftlog.addresses import NO_ADDRESS
 
 BROKERS, CONTROLLERS = 1, 2
 """A request's `endpoint_type` is 1 if it is meant for a broker, and 2 for a controller's own port
@@ -30,8 +33,7 @@ def handle(
     live = broker_list(image, context.listener)
     shown = live
     if request.include_fenced_brokers:
-        everyone = [broker for _, broker in sorted(image.brokers.items())]
-        shown = reachable_brokers(everyone, context.listener)
+        shown = _registered(image, context.listener)
     operations = NOT_ASKED
     if request.include_cluster_authorized_operations:
         operations = services.access.operations_on_cluster(context)
@@ -53,3 +55,20 @@ def handle(
         ],
         cluster_authorized_operations=operations,
     )
+
+
+def _registered(image: MetadataImage, listener: str) -> dict[int, listing.MetadataResponseBroker]:
+    """Return the brokers of `listener`, fenced or not, by id.
+
+    One that has not registered since a restore is included without an address, so that an operator
+    can still replace or remove it.
+    """
+    found = reachable_brokers(image.brokers.values(), listener)
+    host, port = NO_ADDRESS
+    for node, broker in image.brokers.items():
+        if not broker.has_listeners:
+            rack = broker.registration.rack
+            found[node] = listing.MetadataResponseBroker(
+                node_id=node, host=host, port=port, rack=rack
+            )
+    return dict(sorted(found.items()))

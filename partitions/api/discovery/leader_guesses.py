@@ -37,7 +37,9 @@ class LeaderGuesses:
             [
                 broker.replica
                 for broker in services.image().brokers.values()
-                if not is_connected(broker.replica) and not has_ended(broker.replica)
+                if broker.has_listeners
+                and not is_connected(broker.replica)
+                and not has_ended(broker.replica)
             ]
         )
         """These brokers are not connected to this one, but may be running behind a network

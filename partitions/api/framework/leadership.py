@@ -151,7 +151,9 @@ class PartitionLeadership:
     def is_live(self, broker: BrokerImage) -> bool:
         """Return whether the broker is connected to the controller or to this broker. Followers and
         clients may reach a broker that the controller cannot."""
-        return not broker.fenced or self._partitions.is_connected(broker.replica)
+        if not broker.fenced:
+            return True
+        return broker.has_listeners and self._partitions.is_connected(broker.replica)
 
     def live_replicas(self) -> dict[int, ReplicaId]:
         """Map the id of each live broker to its `ReplicaId`, which identifies the broker together

@@ -11,12 +11,16 @@ from jepsen.simulated.swarm.findings import Findings
 from jepsen.simulated.swarm.histories import CloneScript, RestoreDraw, RestoreScript
 from metadata.cluster.feature_levels import TIMELINES
 from metadata.quorum import controller
+from partitions import wire
+from partitions.errors import ErrorCode
 from partitions.records import Record, build_batch
 from partitions.recover import examine
 from partitions.recover.restoring import plan_restore, restore
 from partitions.testing import SimCluster
 from partitions.testing.copies import Violation, check_copies, settle
+from partitions.testing.network import address_of
 from partitions.testing.reading import visible
+from partitions.tools.admin import brokers, cluster_description, log_dirs
 from raftlog.codec import encode
 from raftlog.disk import peer_rounds, stale_directory
 from raftlog.engine.network.handshake import (
@@ -233,6 +237,70 @@ def test_a_mistyped_name_can_be_corrected_and_the_right_one_changes_nothing_late
 def test_a_directory_without_a_log_is_no_snapshot():
     with pytest.raises(Misconfigured, match="no broker has run"):
         prepare(SimCluster(1))
+
+
+def restored_without_broker_3():
+    cluster = started()
+    for node in (1, 2, 3):  # each broker is the only replica of one, and cannot be replaced
+        cluster.run(cluster.client().create_topic(f"alone-{node}", 3, 1))
+    put_back(cluster, snapshots_of(cluster, 1, 2, 3))
+    prepare(cluster)
+    start(cluster, 1, 2, seconds=0)
+    assert within(cluster, 5, lambda: all(b.broker.registered for b in cluster.running()))
+    return cluster
+
+
+def hosts_named(cluster):
+    """The hosts in all responses that list brokers."""
+    client, to = cluster.client(), address_of(1)
+    quorum = wire.describe_quorum.DescribeQuorumRequest(
+        topics=[
+            wire.describe_quorum.RequestTopicData(
+                topic_name="__cluster_metadata",
+                partitions=[wire.describe_quorum.RequestPartitionData(partition_index=0)],
+            )
+        ]
+    )
+    listed = [
+        *cluster.run(client.metadata(None, to)).brokers,
+        *cluster.run(cluster_description.describe(client, to)).brokers,
+        *(
+            each
+            for node in cluster.run(client.request(to, quorum)).nodes
+            for each in node.listeners
+        ),
+    ]
+    return {each.host for each in listed if each.host}
+
+
+def test_a_late_broker_has_no_address_until_it_registers():
+    cluster = restored_without_broker_3()
+    for _ in range(4):  # also once it is fenced, and while leaders are guessed
+        assert hosts_named(cluster) == {address_of(1).host, address_of(2).host}, "an old address"
+        wait(cluster, 4)
+    topics = cluster.run(cluster.client().metadata(None, address_of(1))).topics
+    codes = {part.error_code for topic in topics for part in topic.partitions}
+    assert codes == {0, ErrorCode.LEADER_NOT_AVAILABLE.value}
+    start(cluster, 3)
+    assert address_of(3).host in hosts_named(cluster)
+    cluster.controller().kill()
+    wait(cluster, 3)
+    assert all(
+        each.has_listeners for each in cluster.controller().broker.metadata.image.brokers.values()
+    )
+
+
+def test_a_mutant_that_lists_brokers_from_before_a_restore_is_caught():
+    story = test_a_late_broker_has_no_address_until_it_registers
+    assert_catches("list-brokers-from-before-a-restore", "an old address", story)
+
+
+def test_commands_still_know_a_broker_that_has_not_come_back_from_a_restore():
+    cluster = restored_without_broker_3()
+    client = cluster.client()
+    row = cluster.run(brokers.listed(client))[2]
+    assert (row["id"], row["state"], row["address"]) == (3, "down", "an unknown address")
+    assert "has not registered since" in cluster.run(log_dirs.collect(client, ()))[2]["reason"]
 
 
 def test_producer_ids_of_the_forgotten_history_are_not_given_out_again():
