@@ -306,6 +306,18 @@ def own_the_objects_after_a_recovery(patch: Patch) -> None:
 
 
 @mutant()
+def adopt_the_objects_after_a_restore(patch: Patch) -> None:
+    """Plant a bug: a restored cluster that has never had an owner token writes the first one by
+    itself. A clone on which an upgrade is rehearsed then stops the original's uploads."""
+    right = Ownership._was_recovered
+
+    def only_with_a_token(self: Ownership) -> bool:
+        return self._cluster.image().owner_token is not None and right(self)
+
+    patch.setattr(Ownership, "_was_recovered", only_with_a_token)
+
+
+@mutant()
 def look_for_clones_only_in_sweeps(patch: Patch) -> None:
     """Plant a bug: an idle leader does not check periodically whether a second cluster, started
     from copies of this one's disks, uses its folder in the object store. It notices only after that

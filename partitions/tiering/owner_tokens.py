@@ -8,6 +8,7 @@ conditional, and one that arrives late does no harm.
 from __future__ import annotations
 
 import re
+from collections import deque
 from functools import partial
 from typing import Final, NamedTuple
 
@@ -16,6 +17,8 @@ from partitions.object_stores.seam import BytesContent, ObjectListing, ObjectSto
 from partitions.storage.remote.folders import OWNER_FOLDER, cluster_prefix
 from raftlog.tasks import Call
 
+REMOVALS_MAX: Final = 2
+"""The most tokens that are deleted for each new one: more than one, so that a backlog shrinks."""
 _NAME: Final = re.compile(r"([0-9]{10})-([0-9]{18})-([0-9a-f]{32})")
 _TOKEN_TEXT: Final = (
     b"Only the cluster that knows the highest name in this folder changes objects.\n"
@@ -51,13 +54,14 @@ def owner_folder(cluster_id: str) -> str:
     return f"{cluster_prefix(cluster_id)}/{OWNER_FOLDER}"
 
 
-async def newest_token(store: ObjectStore, folder: str, own: OwnerTokenSet | None) -> Stored:
+async def newest_token(store: ObjectStore, folder: str, expected: OwnerToken | None) -> Stored:
     """Find the highest owner token in `folder`. Raises ObjectStoreError.
 
-    Old tokens pile up while deletions fail, so the listing begins just below the cluster's `own`.
+    Old tokens pile up while deletions fail, and a bucket with versioning has to skip the deleted
+    ones. So the listing begins just below `expected`, the highest token that the caller knows.
     """
-    if own is not None:
-        after = _key(folder, OwnerToken(own.generation, max(0, own.number - 1), b""))
+    if expected is not None:
+        after = _key(folder, OwnerToken(expected.generation, max(0, expected.number - 1), b""))
         if (found := await _newest_after(store, folder, after)).newest is not None:
             return found
     return await _newest_after(store, folder, "")
@@ -80,12 +84,39 @@ async def store_token(store: ObjectStore, folder: str, token: OwnerToken) -> Non
     await Call[None](partial(store.put, _key(folder, token), BytesContent(_TOKEN_TEXT)))
 
 
-async def remove_tokens_below(store: ObjectStore, folder: str, kept: OwnerToken) -> None:
-    """Delete the owner tokens in `folder` that are older than `kept`. One call only handles the
-    first page of the folder's listing. Raises ObjectStoreError."""
-    keys, _ = await page_of(store, folder, "")
-    if older := [key for key in keys if (_parse(folder, key) or kept) < kept]:
-        await Call[None](partial(store.delete, older))
+class OutdatedTokens:
+    """Deletes old owner tokens, oldest first, with a few requests for each renewal.
+
+    Usually one token is due, and the metadata has its name. The folder is only listed to find a
+    backlog, as after a change of the controller, and only beyond the last deleted token.
+    """
+
+    def __init__(self, store: ObjectStore, folder: str) -> None:
+        self._store = store
+        self._folder = folder
+        self._due: deque[OwnerToken] = deque()
+        """The next tokens to delete: at most one page of a listing."""
+        self._removed: OwnerToken | None = None
+
+    async def remove_some(self, kept: OwnerTokenSet) -> None:
+        """Delete up to REMOVALS_MAX tokens that are older than `kept`. Raises ObjectStoreError.
+
+        The first refusal ends the call: a retention policy that protects one token also protects
+        all later ones.
+        """
+        if not self._due:
+            self._due.extend(await self._next_below(kept))
+        for _ in range(min(REMOVALS_MAX, len(self._due))):
+            await Call[None](partial(self._store.delete, [_key(self._folder, self._due[0])]))
+            self._removed = self._due.popleft()
+
+    async def _next_below(self, kept: OwnerTokenSet) -> list[OwnerToken]:
+        last, folder = self._removed, self._folder
+        if last and kept.previous and last[:2] == (kept.generation, kept.number - 2):
+            return [OwnerToken(kept.generation, kept.number - 1, kept.previous)]
+        keys, _ = await page_of(self._store, folder, "" if last is None else _key(folder, last))
+        tokens = [_parse(folder, key) for key in keys]
+        return [each for each in tokens if each is not None and each < OwnerToken.of(kept)]
 
 
 def _key(folder: str, token: OwnerToken) -> str:

@@ -5,7 +5,7 @@ and settings, and so the same folder. To tell them apart, the controller regular
 random *owner token* to the metadata, and then writes it to the object store. So a clone soon finds
 a token there that its metadata lacks. It then writes and deletes nothing, until an operator takes
 the folder over. The same holds for a cluster that was recovered by force or restored since its last
-token.
+token, or before its first.
 
 A fresh clone still knows the stored token, just as a restarted cluster does. Three rules cover that
 case:
@@ -40,12 +40,12 @@ from partitions.object_stores.seam import (
 )
 from partitions.replicas.tier_state import TakeOver
 from partitions.tiering.owner_tokens import (
+    OutdatedTokens,
     OwnerToken,
     Stored,
     is_known,
     newest_token,
     owner_folder,
-    remove_tokens_below,
     store_token,
 )
 from partitions.tiering.scheduler import TieringLimits
@@ -138,6 +138,9 @@ class Ownership:
         self._limits = limits
         self._on_change = on_change
         self._folder = owner_folder(cluster.cluster_id)
+        self._outdated = OutdatedTokens(store, self._folder)
+        self._listed: OwnerToken | None = None
+        """The newest token of the last listing."""
         self._wakeup = Wakeup(reactor)
         self._has_begun = self._is_needed = self._is_tidying = False
         self._first: OwnerTokenSet | None = None
@@ -272,7 +275,10 @@ class Ownership:
         for _ in range(LISTINGS_MAX):
             began_us, url = self._reactor.now_us(), cluster.url()
             before = cluster.image().owner_token
-            stored = await newest_token(self._store, self._folder, before)
+            known = self._listed, None if before is None else OwnerToken.of(before)
+            expected = max(filter(None, known), default=None)
+            stored = await newest_token(self._store, self._folder, expected)
+            self._listed = stored.newest
             if stored.newest is None or is_known(stored.newest, before, url):
                 return self._compared(stored, began_us, "")
             # A token is committed before it is stored, so only an image that lags can lack it.
@@ -305,8 +311,10 @@ class Ownership:
         return stored
 
     def _was_recovered(self) -> bool:
+        """Return whether the cluster was restored or recovered, and has not taken over since.
+        Without tokens there is no take-over, so then this is never a reason to refuse."""
         own = self._cluster.image().owner_token
-        return own is not None and own.recovery != self._cluster.recovery
+        return self.has_tokens and self._cluster.recovery != ("" if own is None else own.recovery)
 
     # --- renewing
 
@@ -369,10 +377,9 @@ class Ownership:
             await store_token(self._store, self._folder, last)
         generation = 0 if last is None else last.generation
         await self._replace(own, last, generation, may_remove=self._is_established())
-        if last is not None and not self._is_tidying:
+        if own is not None and not self._is_tidying:
             self._is_tidying = True
-            removal = remove_tokens_below(self._store, self._folder, last)
-            run(removal, self._tidied, ObjectStoreError)
+            run(self._outdated.remove_some(own), self._tidied, ObjectStoreError)
 
     def _tidied(self, error: ObjectStoreError | None) -> None:
         """Note that the deletion of outdated owner tokens from the object store has ended. An
@@ -431,7 +438,7 @@ class Ownership:
             return found
         own = image.owner_token
         # The other cluster may be taking the folder back right now, with the next generation.
-        generation = 2 + max([each.generation for each in (own, other) if each is not None])
+        generation = 2 + max([0 if each is None else each.generation for each in (own, other)])
         if not await self._replace(own, other, generation, may_remove=True):
             raise ObjectStoreUnavailable(
                 "the controller has not confirmed the take-over of the object store by this cluster"

@@ -28,6 +28,7 @@ from partitions.tiering.scheduler import Job
 from partitions.tiering.surroundings import Surroundings
 from raftlog.backoff import Backoff
 from raftlog.tasks import Call
+from raftlog.types import TERM_JUMP
 
 FIRST_INTERVALS: Final = 20
 """A new leader first checks its partition's objects for loss and damage after this many times
@@ -72,6 +73,9 @@ class RemoteScrub:
         self._bad = bad
         self._found_bad = found_bad
         self._audit_us = self._scrub_us = self._after(FIRST_INTERVALS)
+        named = replica.log.tier.segments
+        if named and named[len(named) - 1].term // TERM_JUMP < replica.leader_epoch // TERM_JUMP:
+            self._audit_us = 0  # A restored log may name objects that were removed since.
         self._recheck_us = 0
         self._recheck_intervals = Backoff(2 * RECHECK_INTERVALS, AUDIT_INTERVALS)
         self._listed = 0

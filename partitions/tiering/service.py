@@ -231,25 +231,41 @@ class Tiering:
         lost = [each for each in named if leader is None or not leader.can_repair(each)]
         if not named:
             return ""
-        first = (lost or named)[0]
-        offsets = f"offsets {first.base} to {first.end - 1}"
+        first, *later = lost or named
+        end = first.end
+        for each in later:
+            end = each.end if each.base == end else end
+        offsets = f"offsets {first.base} to {end - 1}"
         more = f" ({len(named) - 1} more segments are bad)" if len(named) > 1 else ""
         if not lost:
             return (
                 f"{offsets} are kept on the disks until they are uploaded again: {bad[first]}{more}"
             )
-        options = f"--partition {replica.partition} --before {first.end}"
+        options = f"--partition {replica.partition} --before {end}"
         trim = hint("quorate topic trim", replica.topic, options=options)
         is_local = replica.local_start_offset <= max(first.base, replica.log_start_offset)
         state = "stay on the disks, and cannot be uploaded again" if is_local else "cannot be read"
         return (
-            f"{offsets} {state}: {bad[first]}{more}. Put it back, or give up all records "
-            f"before {first.end}: {trim}"
+            f"{offsets} {state}: {bad[first]}{more}. Put the objects back, as from the bucket's "
+            f"noncurrent versions, or give up all records before {end}: {trim}"
         )
 
+    def _damage(self) -> str:
+        """Describe one partition with a missing or damaged object; "" if there is none."""
+        if not (damaged := self._with_damage()):
+            return ""
+        name = f"{damaged[0].topic}-{damaged[0].partition}"
+        more = f" (and {len(damaged) - 1} more)" if len(damaged) > 1 else ""
+        return f"tiered storage has a bad object of {name}{more}: {self._damage_of(damaged[0])}"
+
     def problem(self) -> str:
-        """Describe the most important failure of tiered storage on this broker; "" if there is
-        none."""
+        """Describe what is wrong with tiered storage on this broker; "" if nothing is.
+
+        Bad objects are named beside any other failure: after a restore, uploads are stopped too.
+        """
+        return _both(self._failure(), self._damage())
+
+    def _failure(self) -> str:
         if refusal := self.ownership.problem():
             return refusal
         stopped = [each for each in self.leaders.values() if each.leads and each.claim.stop]
@@ -265,10 +281,6 @@ class Tiering:
             return f"tiered storage fails to check or renew its owner token: {failure}"
         if unread := self._manager.remote.last_error:
             return f"the last read from tiered storage has failed: {unread}"
-        for first in (damaged := self._with_damage())[:1]:
-            name = f"{first.topic}-{first.partition}"
-            more = f" (and {len(damaged) - 1} more)" if len(damaged) > 1 else ""
-            return f"tiered storage has a bad object of {name}{more}: {self._damage_of(first)}"
         return ""
 
     def tiers_of(self, replica: PartitionReplica) -> PartitionTiers:
@@ -300,7 +312,7 @@ class Tiering:
             lag_segments,
             lag_bytes,
             replica.is_restoring,
-            problem or self._damage_of(replica) or None,
+            _both(problem, self._damage_of(replica)) or None,
             stable if is_held else None,
             None if stop is None else stop._asdict(),
             pending_bytes,
@@ -321,6 +333,10 @@ class Tiering:
         numbers = range(0 if topic is None else len(topic.partitions))
         found = [self._manager.replica(topic_id, number) for number in numbers]
         return [each for each in found if each is not None and each.is_leader]
+
+
+def _both(failure: str, damage: str) -> str:
+    return f"{failure}. Also, {damage}" if failure and damage else failure or damage
 
 
 def _stop_of(leader: TierLeader) -> str:

@@ -15,15 +15,17 @@ from metadata.cluster.records import OwnerTokenSet
 from metadata.quorum import controller
 from partitions.client import ClientError, configs, tiering
 from partitions.client.configs import ConfigOwnerType
+from partitions.object_stores.seam import ObjectStoreDenied
 from partitions.testing.clones import ClonedCluster
 from partitions.testing.copies import Violation
 from partitions.testing.network import US
-from partitions.testing.object_store import Fate
+from partitions.testing.object_store import Fate, MemoryObjectStore
 from partitions.testing.tiering import check_deleted
 from partitions.tiering.owner_tokens import OwnerToken, is_known
 from partitions.tools.admin.tiering import stops
 from partitions.tools.errors import Failed
 from tests.partitions.recover.kit import force, plan_of
+from tests.partitions.sim.test_histories import prepare, put_back, snapshots_of
 from tests.partitions.tiering.rig import GONE, OFF, TOPIC, Rig
 from tests.partitions.tiering.test_last_copy import require, restart, uploaded
 
@@ -217,6 +219,17 @@ def the_metadata_is_recovered_by_force() -> None:
     rig.run(uploaded(rig, 1))
 
 
+def an_upgrade_is_rehearsed_on_a_clone() -> None:
+    rig = without_tokens()
+    staging = Staging(rig)
+    prepare(staging.clone.cluster, nodes=[1])
+    staging.clone.start()
+    staging.do(staging.rig.client.update_features(LEVEL_FEATURE, LEVEL_MAX))
+    wait(rig, 2)
+    require(not tokens(rig), "the clone has made itself the owner")
+    assert "cluster take-over" in str(staging.do(staging.rig.reasons()))
+
+
 def a_clone_runs_below_the_level_of_tokens() -> None:
     rig = without_tokens()
     wait(rig, 6.5)  # the original's listings of the whole folder have become rare
@@ -251,6 +264,7 @@ def a_clone_discards_below_the_level_of_tokens() -> None:
         (an_operator_takes_over_from_a_cluster_that_runs, "undo-a-take-over"),
         (a_broker_has_not_looked_since_a_take_over, "trust-an-old-look-at-the-owner"),
         (the_metadata_is_recovered_by_force, "own-the-objects-after-a-recovery"),
+        (an_upgrade_is_rehearsed_on_a_clone, "adopt-the-objects-after-a-restore"),
         (a_clone_runs_below_the_level_of_tokens, "look-for-clones-only-in-sweeps"),
         (a_clone_discards_below_the_level_of_tokens, "discard-at-once-without-tokens"),
     ],
@@ -309,6 +323,98 @@ def test_objects_are_adopted_when_the_level_rises_and_a_copy_from_before_is_refu
             await tiering.take_over(staging.rig.client, force=True)
 
     staging.do(refusal())
+
+
+def restore(rig: Rig, snapshots) -> None:
+    put_back(rig.cluster, snapshots)
+    prepare(rig.cluster, nodes=[1])
+    rig.cluster.start()
+
+
+def test_a_restored_cluster_uploads_below_the_level_of_tokens_and_then_needs_a_take_over() -> None:
+    rig = without_tokens()
+    restore(rig, snapshots_of(rig.cluster, 1))
+    rig.run(uploaded(rig, 1))
+    rig.run(rig.client.update_features(LEVEL_FEATURE, LEVEL_MAX))
+    rig.run(rig.until(lambda: refuses(rig)))
+    assert rig.cluster.run(tiering.take_over(rig.client)).taken_over
+    rig.run(uploaded(rig, 1))
+    assert not rig.cluster.run(rig.reasons())
+
+
+def test_after_a_restore_health_names_removed_objects_at_once_and_one_trim_cures_it() -> None:
+    rig = filled()
+    snapshots = snapshots_of(rig.cluster, 1)
+    rig.run(rig.client.delete_records(TOPIC, 0, 3))
+    rig.run(rig.until(lambda: len(rig.keys(".log")) <= 1))
+    restore(rig, snapshots)
+    rig.run(rig.until(lambda: rig.cluster.leader(TOPIC, 0) and refuses(rig)))
+    wait(rig, 0.5)  # the first regular audit is after 2 s
+    (reason,) = rig.cluster.run(rig.reasons())
+    assert NOT_OWNER in reason and "offsets 0 to 2 cannot be read" in reason
+    assert reason.endswith("`quorate topic trim t --partition 0 --before 3`")
+    rig.run(rig.client.delete_records(TOPIC, 0, 3))
+    assert "bad object" not in str(rig.cluster.run(rig.reasons()))
+
+
+def test_a_deleted_topic_is_whole_after_a_restore_once_its_segments_are_put_back() -> None:
+    rig = filled()
+    snapshots = snapshots_of(rig.cluster, 1)
+    versions = {key: rig.bucket.objects[key] for key in rig.keys(".log") + rig.keys(".index")}
+    rig.run(rig.client.delete_topic(TOPIC))
+    rig.run(check_deleted(rig.cluster))
+    restore(rig, snapshots)
+    rig.run(rig.until(lambda: refuses(rig)))
+    rig.bucket.objects.update(versions)
+    assert rig.cluster.run(tiering.take_over(rig.client, force=True)).taken_over
+    rig.run(uploaded(rig, 1))
+    assert rig.cluster.run(rig.offsets()) == [*range(5)]
+
+
+def test_an_idle_cluster_makes_few_requests_for_tokens_however_many_are_retained(monkeypatch):
+    rig, listed, deleted = filled(), [], []
+    page, delete = MemoryObjectStore._page, MemoryObjectStore.delete
+
+    def paged(self, folder, after):
+        found = page(self, folder, after)
+        listed.extend([(after, len(found.objects))] * folder.endswith("/owner"))
+        return found
+
+    def deleting(self, keys, done):
+        deleted.extend(key for key in keys if "/owner/" in key)
+        delete(self, keys, done)
+
+    def ten_intervals():
+        del listed[:], deleted[:]
+        wait(rig, 1)
+        assert 0 < len(listed) <= 10 and 0 < len(deleted) <= 10
+        assert all(after and count <= 2 for after, count in listed)
+
+    monkeypatch.setattr(MemoryObjectStore, "_page", paged)
+    monkeypatch.setattr(MemoryObjectStore, "delete", deleting)
+    wait(rig, 1)
+    ten_intervals()
+    retained = Fate(effect_us=None, error=ObjectStoreDenied("retention policy"))
+    rig.bucket.fate = lambda what, key, random: retained if what == "delete" else Fate()
+    wait(rig, 3)
+    ten_intervals()
+    assert len(tokens(rig)) > 30
+    rig.bucket.fail(None)
+    rig.run(rig.until(lambda: len(tokens(rig)) <= 2))
+
+
+def test_a_clone_does_not_list_again_the_tokens_that_it_has_seen() -> None:
+    rig = filled()
+    staging = Staging(rig)
+    retained = Fate(effect_us=None, error=ObjectStoreDenied("retention policy"))
+    rig.bucket.fate = lambda what, key, random: retained if what == "delete" else Fate()
+    bucket = staging.clone.cluster.world.bucket
+    bucket.page_objects = 5
+    staging.clone.start()
+    wait(rig, 3)
+    before = bucket.requests["list"]
+    wait(rig, 1)
+    assert refuses(staging.rig) and bucket.requests["list"] - before <= 11
 
 
 def test_a_move_of_the_object_store_keeps_the_owner() -> None:
