@@ -136,12 +136,14 @@ def dump(
     from cli.offline.dump.directory import DumpSelection
     from cli.offline.dump.directory import dump as lines
     from cli.offline.dump.trust import root_of
+    from cli.offline.workers import note_skipped_workers
 
     root = root_of(path)
     if root is None:
         note("quorate: not in a broker's directory: everything invalid counts as damage")
     else:
         _warn_if_running(root.path)
+        note_skipped_workers(path)
     question = DumpSelection(
         records, areas or (("partitions",) if partitions else AREAS), partitions
     )

@@ -13,6 +13,7 @@ from cli.commands.broker import workers_option
 from cli.input.former_spellings import also_spelled, former_name
 from cli.input.passwords import read_password
 from cli.input.paths import InputFile, UserPath
+from cli.offline.workers import note_skipped_workers
 from cli.shared_options import output_option
 from cli.terminal.output import echo, emit_record, emit_rows
 from metadata.cluster.records import ScramCredentialSet
@@ -106,8 +107,9 @@ def random_id(output: str) -> None:
     "--recovery",
     default="",
     metavar="ID",
-    help="The recovery id, for a cluster whose metadata was recovered by force. `quorate cluster "
-    "recover` prints it; without it the other brokers refuse this one.",
+    help="The recovery id, for a cluster that was restored from snapshots, or whose metadata was "
+    "recovered by force. `quorate storage describe` shows it on any other broker; without it they "
+    "refuse this one.",
 )
 @click.option(
     "--ignore-formatted",
@@ -175,6 +177,7 @@ def format_(
 def describe(data: Path, output: str) -> None:
     """Show a directory's meta.properties."""
     emit_record(output, describe_directory(data))
+    note_skipped_workers(data)
 
 
 def _format_all(

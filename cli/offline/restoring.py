@@ -4,9 +4,11 @@ from __future__ import annotations
 
 from pathlib import Path
 from random import SystemRandom
-from typing import Any
+from typing import Any, NamedTuple
 
 from cli.terminal.output import echo, emit_json
+from metadata.cluster.feature_levels import OBJECT_STORE_OWNER
+from metadata.cluster.image import MetadataImage
 from partitions.recover.copies import examine, last_image
 from partitions.recover.restoring import NAME_CHARACTERS_MAX, Restoring, plan_restore, restore
 from partitions.tools.errors import Invalid
@@ -15,45 +17,80 @@ from raftlog.disk.fs import OsFileSystem
 LISTED_MAX = 10
 CONSEQUENCES = """\
 Run this with the same name on the restored directory of EVERY broker, before you start any of them.
-  - All that was acknowledged before the earliest snapshot is kept. LATER WRITES MAY BE LOST.
-  - These brokers refuse the cluster from which the snapshots were taken, and it refuses them.
+  - What was acknowledged before the earliest snapshot is kept, if it is on these volumes.
+    LATER WRITES MAY BE LOST. Transactions that are open in a snapshot are aborted.
+  - These brokers refuse the cluster from which the snapshots were taken, and it refuses them."""
+REMOVED_OBJECTS = """\
+  - The snapshots do not cover the object store. RECORDS ARE LOST IF THEIR OBJECTS WERE REMOVED
+    since, by retention, a trim or the deletion of a topic, unless the bucket has kept their
+    versions. `quorate cluster status` names them after the start. Tiered topics: {topics}"""
+WITH_TOKENS = """\
   - Tiered storage uploads and removes nothing until `quorate cluster take-over`. Never run that
     in a clone."""
+WITHOUT_TOKENS = """\
+  - At feature level {level}, THIS CLUSTER WRITES TO AND REMOVES FROM THE ORIGINAL'S OBJECT STORE,
+    if there is one. Give a clone credentials that only allow getting and listing objects. From
+    level {needed} on, it needs `quorate cluster take-over` for that."""
 
 
-def restore_directory(
-    data: Path, name: str, *, part_bytes: int, wall_ms: int, forced: bool, output: str
-) -> None:
-    """Prepare a data directory that was restored from a disk snapshot, so that its broker can
-    start. Unless `forced` is true, only show what would change.
+class DirectoryRestore(NamedTuple):
+    """The plan for one restored data directory, and the metadata that its snapshot has."""
 
-    `name` is the operator's name for this restore. The caller must hold the directory's lock.
-    """
+    data: Path
+    plan: Restoring
+    image: MetadataImage
+
+
+def check_name(name: str) -> None:
+    """Raise Invalid unless `name` can be the name of a restore."""
     if not name.strip() or not name.isprintable() or len(name) > NAME_CHARACTERS_MAX:
         raise Invalid(
             f"--restored-as needs a name of 1 to {NAME_CHARACTERS_MAX} printable characters, such "
             "as the date of this restore"
         )
+
+
+def plan_directory(data: Path, name: str, part_bytes: int) -> DirectoryRestore:
+    """Plan the restore of a directory, and change nothing. The caller must hold its lock."""
     fs = OsFileSystem(data)
     plan = plan_restore(examine(fs, part_bytes), name)
+    return DirectoryRestore(data, plan, last_image(fs, part_bytes))
+
+
+def restore_directory(wanted: DirectoryRestore, part_bytes: int, wall_ms: int) -> None:
+    """Prepare the directory so that its broker can start. The caller must still hold its lock."""
+    fs = OsFileSystem(wanted.data)
+    restore(fs, wanted.plan, wall_ms, part_bytes=part_bytes, random=SystemRandom())
+
+
+def report(directories: list[DirectoryRestore], *, forced: bool, output: str) -> None:
+    """Show what was done to a machine's directories or, unless `forced`, what would be done."""
+    facts = [_facts(each, forced=forced) for each in directories]
+    if output == "json":
+        emit_json(facts[0] | {"other_workers": facts[1:]})
+        return
+    for each in facts:
+        _show(each)
+    if all(each.plan.is_done for each in directories):
+        return
+    echo(*CONSEQUENCES.splitlines(), *_of_tiered_storage(facts[0]))
+    if forced:
+        echo("Done. When all directories are prepared, start the brokers in any order.")
+    else:
+        echo("Nothing was changed. To apply this, add --force-unclean-recovery.")
+
+
+def _facts(directory: DirectoryRestore, *, forced: bool) -> dict[str, Any]:
+    data, plan, image = directory
+    properties = plan.properties
     moving = [
         f"{topic.name}:{number}"
-        for topic in last_image(fs, part_bytes).topics.values()
+        for topic in image.topics.values()
         for number, partition in enumerate(topic.partitions)
         if partition.former
     ]
-    if forced:
-        restore(fs, plan, wall_ms, part_bytes=part_bytes, random=SystemRandom())
-    facts = {"data": str(data)} | _facts(plan, moving, is_changed=forced and not plan.is_done)
-    if output == "json":
-        emit_json(facts)
-    else:
-        _show(facts)
-
-
-def _facts(plan: Restoring, moving: list[str], *, is_changed: bool) -> dict[str, Any]:
-    properties = plan.properties
     return {
+        "data": str(data),
         "cluster_id": properties.cluster_id,
         "node_id": properties.node_id,
         "directory_id": properties.directory_id.hex(),
@@ -62,8 +99,12 @@ def _facts(plan: Restoring, moving: list[str], *, is_changed: bool) -> dict[str,
         "partitions": sum(copy.topic is not None for copy in plan.copies),
         "offline": [copy.name for copy in plan.copies if copy.offline],
         "reassigning": moving,
-        "changed": is_changed,
-        "done": is_changed or plan.is_done,
+        "tiered": sorted(
+            [name for key, name in image.remote_topics.items() if key in image.topics]
+        ),
+        "feature_level": image.feature_level or None,
+        "changed": forced and not plan.is_done,
+        "done": forced or plan.is_done,
     }
 
 
@@ -83,12 +124,19 @@ def _show(facts: dict[str, Any]) -> None:
             f"This directory was restored as {facts['restored_as']!r} already; nothing was "
             "changed. If it is a snapshot that was taken since then, use a new name on all brokers."
         )
-        return
-    echo(*CONSEQUENCES.splitlines())
-    if facts["changed"]:
-        echo("Done. When all directories are prepared, start the brokers in any order.")
+
+
+def _of_tiered_storage(facts: dict[str, Any]) -> list[str]:
+    level, tiered = facts["feature_level"], facts["tiered"]
+    if level is None:  # This snapshot's metadata is damaged, so any topic may be tiered.
+        texts = [REMOVED_OBJECTS.format(topics="unknown"), WITH_TOKENS]
     else:
-        echo("Nothing was changed. To apply this, add --force-unclean-recovery.")
+        texts = [REMOVED_OBJECTS.format(topics=_listed(tiered))] if tiered else []
+        if level >= OBJECT_STORE_OWNER:
+            texts.append(WITH_TOKENS)
+        else:
+            texts.append(WITHOUT_TOKENS.format(level=level, needed=OBJECT_STORE_OWNER))
+    return [line for text in texts for line in text.splitlines()]
 
 
 def _listed(names: list[str]) -> str:

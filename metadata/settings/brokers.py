@@ -27,6 +27,7 @@ from metadata.settings.security import QUOTAS
 from metadata.settings.stored_data import STORED_DATA
 from metadata.settings.topics import INT32, INT64
 from metadata.settings.transactions import TRANSACTIONS
+from metadata.settings.workers import WORKERS_MAX
 from raftlog.addresses import client_url, normal
 
 _PROTOCOLS = ("PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL")
@@ -145,7 +146,7 @@ IDENTITY: tuple[ConfigDef, ...] = (
         ConfigType.INT,
         "1",
         Scope.BROKER,
-        Whole(1, 64),
+        Whole(1, WORKERS_MAX),
         "Number of brokers to run on this machine. Each uses one core. The first has these "
         "settings; further ones have ids that are 1000, 2000, ... higher, ports that are 1, 2, ... "
         "higher, and the directories `worker-1`, `worker-2`, ... in `log.dirs`. Limits apply to "

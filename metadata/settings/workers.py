@@ -21,6 +21,7 @@ from typing import Any
 
 from metadata.settings.addresses import WILDCARDS, Endpoint, parse_address
 
+WORKERS_MAX = 64
 ID_DISTANCE = 1000
 PORT_MAX = 65535
 STORE_LISTENERS = ("store.listener", "store.etcd.listener")

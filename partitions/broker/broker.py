@@ -175,7 +175,9 @@ class Broker:
         engine.checkpoints.run_all = host.run_checkpoints
         protect_state(engine.boundary)
         self.identities = host.transport.identities
-        self.identities.attach(engine, fs, cure=STALE_DIRECTORY_CURE.format(node=me.node), end=fail)
+        recovery = f" --recovery {properties.recovery}" if properties.recovery else ""
+        cure = STALE_DIRECTORY_CURE.format(node=me.node, recovery=recovery)
+        self.identities.attach(engine, fs, cure=cure, end=fail)
         if not settings.switch("unsafe.no.fsync"):
             self.identities.remember()
         self.watchdog = Watchdog(

@@ -37,9 +37,9 @@ log = structlog.get_logger()
 
 WAL_DIRECTORY = "wal"
 STALE_DIRECTORY_CURE = (
-    "Move it away, format a new one with `quorate storage format --directory-id new`, start the "
-    "broker, and run `quorate broker re-replicate {node}`. But if all brokers were restored from "
-    "snapshots, keep it, and see `quorate cluster recover --restored-as` in "
+    "Move it away, format a new one with `quorate storage format --directory-id new{recovery}`, "
+    "start the broker, and run `quorate broker re-replicate {node}`. But if all brokers were "
+    "restored from snapshots, keep it, and see `quorate cluster recover --restored-as` in "
     "docs/operate/recovery.md"
 )
 OnPeers = Callable[[Mapping[int, str]], None]

@@ -12,6 +12,8 @@ import pytest
 
 from cli.exits import ExitCode
 from cli.offline.recovery import GroupSelection
+from metadata.cluster.feature_levels import OBJECT_STORE_OWNER
+from metadata.quorum import controller
 from metadata.quorum.groups import STORE_GROUP
 from partitions.recover import LocalReplica
 from raftlog.disk.fs import OsFileSystem
@@ -20,6 +22,7 @@ from raftlog.types import METADATA_GROUP, NO_HARD_STATE, ZERO_POSITION, Configur
 from tests.cli.conftest import Result, Runner
 from tests.partitions.recover import kit
 from tests.partitions.recover.damaged import Damaged
+from tests.partitions.tiering.rig import Rig
 
 FORCE = "--force-unclean-recovery"
 
@@ -291,6 +294,68 @@ def test_a_restore_has_a_preview_and_can_be_repeated(quorate: Runner, data: Path
     again = document(recover(quorate, data, *step, FORCE, "-o", "json"))
     assert again == done | {"changed": False}
     assert "use a new name" in recover(quorate, data, *step).out
+
+
+@pytest.fixture
+def machine(data: Path) -> tuple[str, ...]:
+    """`cluster recover` with the settings file of a machine that has two workers."""
+    kit.write_to(kit.disks()[kit.AHEAD], data / "worker-1")
+    config = data.parent / "broker.toml"
+    settings = 'node.id = 3\nbroker.workers = 2\npeer.listener = "127.0.0.1:9192"\n'
+    config.write_text(f'{settings}log.dirs = "{data}"\n')
+    return "cluster", "recover", "--config", str(config)
+
+
+def test_a_restore_prepares_all_workers_of_the_settings_file(quorate, data, machine) -> None:
+    unlisted = kit.write_to(kit.disks()[kit.OTHER], data / "worker-2")
+    assert str(unlisted) in quorate(*machine, "--restored-as", "drill").out
+    done = document(quorate(*machine, "--restored-as", "drill", FORCE, "-o", "json"))
+    assert [each["changed"] for each in (done, *done["other_workers"])] == [True] * 3
+    for each in (data, data / "worker-1", unlisted):
+        assert read_properties(OsFileSystem(each)).recovery == done["recovery"]
+
+
+def test_a_restore_changes_no_worker_while_one_runs_or_is_missing(quorate, data, machine) -> None:
+    before, step = files(data), (*machine, "--restored-as", "drill", FORCE)
+    with DirectoryLock(data / "worker-1"):
+        running = quorate(*step)
+    assert files(data) == before
+    (data / "worker-1").rename(data.parent / "away")
+    for refused in running, quorate(*step):
+        assert refused.code == ExitCode.PRECONDITION and "worker-1" in refused.err
+    assert not read_properties(OsFileSystem(data)).recovery
+
+
+def test_other_offline_commands_name_the_workers_that_they_skip(quorate, data, machine) -> None:
+    before = files(data / "worker-1")
+    for command in (
+        (*machine, "--metadata", FORCE),
+        ("cluster", "recover", "--data-dir", str(data), "--restored-as", "drill", FORCE),
+        ("meta", "recover", *machine[2:]),
+        ("log", "dump", str(data), "--damage"),
+        ("storage", "describe", str(data)),
+    ):
+        assert f"a broker of its own: {data / 'worker-1'}" in quorate(*command).err, command
+    assert files(data / "worker-1") == before
+
+
+def test_a_further_worker_is_examined_with_the_machines_file(quorate, data, machine, monkeypatch):
+    monkeypatch.setenv("QUORATE_LOG_DIRS", str(data / "worker-1"))
+    assert document(quorate(*machine, "-o", "json"))["node_id"] == kit.AHEAD
+
+
+@pytest.mark.parametrize("level", [OBJECT_STORE_OWNER - 1, OBJECT_STORE_OWNER])
+def test_a_restore_says_what_it_means_for_tiered_topics(quorate, tmp_path, level, monkeypatch):
+    monkeypatch.setattr(controller, "LEVEL_MAX", level)
+    rig = Rig()
+    rig.run(rig.create())
+    rig.run(rig.cluster.brokers[1].stop())
+    data = kit.write_to(rig.cluster.brokers[1].disk, tmp_path / "data")
+    said = recover(quorate, data, "--restored-as", "drill").out
+    assert "OBJECTS WERE REMOVED" in said and "Tiered topics: t\n" in said
+    has_tokens = level == OBJECT_STORE_OWNER
+    assert ("uploads and removes nothing" in said) == has_tokens
+    assert ("ORIGINAL'S OBJECT STORE" in said) != has_tokens
 
 
 @pytest.mark.parametrize("more", [("",), ("a\nb",), ("x" * 201,), ("x", "--metadata")])

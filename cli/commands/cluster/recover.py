@@ -6,7 +6,7 @@ import os
 import secrets
 import time
 from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -35,12 +35,14 @@ class DataDirectory:
     open it.
 
     `data` is its path, and `part_bytes` the size of a write-ahead log segment. `settings` has the
-    broker's settings, and is empty unless --config was given.
+    broker's settings, and is empty unless --config was given. `other_workers` has the further
+    directories of the machine, for a command that works on all of them.
     """
 
     data: Path
     part_bytes: int
     settings: Mapping[str, str] = field(default_factory=dict)
+    other_workers: tuple[Path, ...] = ()
 
 
 @click.command(epilog=EPILOG)
@@ -105,8 +107,9 @@ class DataDirectory:
     "--restored-as",
     "restore_name",
     metavar="NAME",
-    help="Prepare this directory for a restore of the whole cluster from volume snapshots. Choose "
-    "a new name for each restore, and give the same one on every broker.",
+    help="Prepare this directory for a restore of the whole cluster from volume snapshots; with "
+    "--config, those of all workers of the machine. Choose a new name for each restore, and give "
+    "the same one on every broker.",
 )
 @click.option(
     "--force-unclean-recovery",
@@ -151,7 +154,7 @@ def recover(
     from cli.offline import recovery
 
     forced = forced and not dry_run
-    data_directory = data_directory_of(config, data_dir)
+    data_directory = data_directory_of(config, data_dir, all_workers=restore_name is not None)
     choice = recovery.GroupSelection(
         metadata, partitions, topics, accept_worse_copy, forced, accept_missing_objects
     )
@@ -179,18 +182,29 @@ def recover(
             session.recover(choice, reports, digits)
 
 
-def _restore(data_directory: DataDirectory, name: str, *, forced: bool, output: str) -> None:
-    from cli.offline.restoring import restore_directory
+def _restore(directory: DataDirectory, name: str, *, forced: bool, output: str) -> None:
+    """Prepare the directory and those of its other workers. All are locked and examined before any
+    is changed."""
+    from cli.offline import restoring
 
-    with machine_errors(data_directory.data), locked(data_directory.data):
-        restore_directory(
-            data_directory.data,
-            name,
-            part_bytes=data_directory.part_bytes,
-            wall_ms=int(time.time() * 1000),
-            forced=forced,
-            output=output,
-        )
+    restoring.check_name(name)
+    for path in directory.other_workers:
+        if not os.path.isdir(path):
+            raise PreconditionFailed(
+                f"broker.workers: there is no directory {path}. Is its volume mounted? If it has "
+                "no snapshot, prepare the others one by one with --data-dir, and treat it as a "
+                "lost disk"
+            )
+    plans = []
+    with ExitStack() as locks:
+        for data in (directory.data, *directory.other_workers):
+            with machine_errors(data):
+                locks.enter_context(locked(data))
+                plans.append(restoring.plan_directory(data, name, directory.part_bytes))
+        for plan in plans if forced else ():
+            with machine_errors(plan.data):
+                restoring.restore_directory(plan, directory.part_bytes, int(time.time() * 1000))
+    restoring.report(plans, forced=forced, output=output)
 
 
 def _check_usage(choice: GroupSelection, reports: tuple[Path, ...], leader: Path | None) -> None:
@@ -206,21 +220,32 @@ def _check_usage(choice: GroupSelection, reports: tuple[Path, ...], leader: Path
         )
 
 
-def data_directory_of(config: Path | None, data_dir: Path | None) -> DataDirectory:
-    """Return the data directory that --config or --data-dir names. Exactly one must be given."""
+def data_directory_of(
+    config: Path | None, data_dir: Path | None, *, all_workers: bool = False
+) -> DataDirectory:
+    """Return the data directory that --config or --data-dir names. Exactly one must be given.
+
+    With `all_workers`, --config stands for the whole machine. Otherwise a note names the
+    directories that are skipped.
+    """
     from cli.broker_settings import load
+    from cli.offline.workers import note_skipped_workers, other_workers
     from raftlog.wal.wal import WAL_SEGMENT_BYTES
 
     if (config is None) == (data_dir is None):
         raise Invalid("give either --config or --data-dir")
     if data_dir is not None:
         _refuse_dev_folder(data_dir)
+        note_skipped_workers(data_dir)
         return DataDirectory(data_dir, WAL_SEGMENT_BYTES)
     settings = load(config, ())
     data = Path(settings.text("log.dirs"))
     if not data.is_dir():
         raise PreconditionFailed(f"log.dirs: there is no directory {data}")
-    return DataDirectory(data, settings.integer("wal.part.bytes"), settings.static)
+    if not all_workers:
+        note_skipped_workers(data)
+    others = other_workers(data, settings.integer("broker.workers")) if all_workers else ()
+    return DataDirectory(data, settings.integer("wal.part.bytes"), settings.static, tuple(others))
 
 
 def _refuse_dev_folder(folder: Path) -> None:
