@@ -122,11 +122,24 @@ def check_followers_once_a_second(patch: Patch) -> None:
     from its estimate of the free disk space. They can fill the disk before the next periodic
     measurement."""
 
-    def takes_message(self: DiskGuard, message: Any, size: int, *, is_new: bool) -> bool:
+    def takes_message(self: DiskGuard, message: Any, size: int, **kind: bool) -> bool:
         return not (self.full and has_data(message))
 
     patch.setattr(DiskGuard, "takes_message", takes_message)
     patch.setattr(DiskGuard, "takes_replicated", lambda self, size: not self.full)
+
+
+@mutant()
+def keep_the_reserve_from_coordinators(patch: Patch) -> None:
+    """Plant a bug: a coordinator's write is refused like a producer's, so a full disk stops all
+    consumer groups."""
+    patch.setattr(DiskGuard, "_admits_coordinator", DiskGuard._admits)
+
+
+@mutant()
+def let_coordinators_take_the_reserve(patch: Patch) -> None:
+    """Plant a bug: coordinators write until the disk is too full to replicate."""
+    patch.setattr(DiskGuard, "_admits_coordinator", DiskGuard.takes_internal)
 
 
 @mutant()

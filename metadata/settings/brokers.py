@@ -485,7 +485,8 @@ LIMITS: tuple[ConfigDef, ...] = (
         "Disk space of `log.dirs` to keep free, never less than twice `wal.part.bytes`. Below it, "
         "the broker transfers its leaderships, and refuses produce requests to partitions that "
         "only it can lead (KAFKA_STORAGE_ERROR). Below half of it, its follower replicas stop "
-        "accepting entries too. It applies to each file system that holds folders of the broker.",
+        "accepting entries too. Groups and transactions may use a part of it. It applies to each "
+        "file system that holds folders of the broker.",
         dynamic=True,
         kafka=False,
     ),

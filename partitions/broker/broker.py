@@ -50,6 +50,7 @@ from partitions.broker.watchdog import Watchdog
 from partitions.delays.index import Indexes
 from partitions.delays.replicas import DelayPartitions
 from partitions.health_causes import HealthWarning
+from partitions.internal_topics import INTERNAL_TOPICS
 from partitions.ops import outages
 from partitions.ops.health import CertificateExpiry
 from partitions.ops.high_watermarks import HighWatermarks
@@ -475,8 +476,10 @@ class Broker:
         image, replicas = self.metadata.image, self.manager.replicas.values()
         backlog, is_low = self.engine.write_back.backlog, self.manager.disk_nearly_full
         is_blocked = backlog.is_full or (backlog.is_stuck and backlog.is_behind)
+        spares_groups = not (is_blocked or self.manager.disk.stops_coordinators)
+        refusing = (x for x in replicas if not (spares_groups and x.topic in INTERNAL_TOPICS))
         return [
-            *outages.of_storage(self.me.node, replicas, is_low=is_low, is_blocked=is_blocked),
+            *outages.of_storage(self.me.node, refusing, is_low=is_low, is_blocked=is_blocked),
             *outages.of_minimums(replicas, self._isr),
             *(outages.of_coordinators(image, self.live.integer) if self.registered else ()),
             *outages.of_listeners(image),

@@ -5,8 +5,13 @@ writer stops while its share of a minimum (`log.dirs.free.bytes.min`) is still f
 
 - At the minimum, clients stop (also those of the key-value store), as do imports and the copying of
   new replicas.
+- At five eighths, the coordinators of groups and transactions stop, so that they leave replication
+  its share. But replication may have taken the disk there, and groups must go on then too. So the
+  internal topics may grow by another sixteenth, wherever above three eighths the disk stands.
 - At half of it, followers and the creation of replicas stop. Their Raft groups continue with the
   other replicas.
+- At three eighths, followers also refuse internal topics and transaction markers. They always leave
+  what a start needs: one segment of the write-ahead log.
 - At a quarter, work stops that frees more than it takes: compactions, short snapshots, and the
   key-value store's snapshots.
 
@@ -15,7 +20,8 @@ of inodes (`inodes`). If the broker's folders are on several file systems, the f
 
 Free space is read every second, and whenever writes have taken half of what was left at the last
 reading: an entry may grow both the write-ahead log and a segment. Bytes that are not durable yet
-count as written.
+count as written. Nothing counts on the write-ahead log's preallocated files: zeros reserve no space
+on a copy-on-write file system.
 """
 
 from __future__ import annotations
@@ -29,14 +35,16 @@ import structlog
 
 from metadata.quorum.groups import STATE_DIRECTORIES
 from partitions.errors import ErrorCode, KafkaError
+from partitions.records import HEADER_BYTES, parse_header
 from partitions.replicas.creation import PARTITIONS_DIRECTORY
 from partitions.replicas.inodes import InodeBudget
 from raftlog.boundary import boundary_of
 from raftlog.engine import Engine
 from raftlog.engine.network.frames import has_data
 from raftlog.engine.pacing.write_back import WriteBacklog
-from raftlog.messages import Message, SnapshotChunk
+from raftlog.messages import AppendRequest, Message, SnapshotChunk
 from raftlog.seams import FileSystem, Reactor
+from raftlog.types import EntryKind
 from raftlog.volumes import one_per_volume, volume_of
 
 log = structlog.get_logger()
@@ -58,10 +66,21 @@ configured minimum by 1/`_CLEARLY_MORE` of that minimum (hysteresis)."""
 _FOLDERS = (PARTITIONS_DIRECTORY, "wal", *STATE_DIRECTORIES.values())
 """Free space is measured only for these folders of a data directory. Other folders in it do not
 belong to the broker, and may be mount points of file systems that are full."""
-_NEW_REPLICAS, _CLIENTS, _FOLLOWERS, _UPKEEP = 2.0, 1.0, 0.5, 0.25
+_NEW_REPLICAS, _CLIENTS, _NEW_INTERNAL, _FOLLOWERS, _INTERNAL, _UPKEEP = (
+    2,
+    1,
+    0.625,
+    0.5,
+    0.375,
+    0.25,
+)
 """The broker keeps a number of inodes free as a reserve. Each kind of write is refused when the
 free inodes fall to its multiple of that reserve: first the creation of replicas, then clients'
-writes, then replication, and last the work that frees space, such as compaction."""
+writes, then the creation of internal topics, replication, writes to internal topics, and last the
+work that frees space, such as compaction."""
+_ALLOWANCE = 16
+"""Below the coordinators' share, the internal topics may still grow by the minimum divided by
+this."""
 
 
 class DiskSpace(NamedTuple):
@@ -104,6 +123,13 @@ class DiskGuard:
         free space."""
         self._after_durable: Callable[[Callable[[], None]], None] = lambda callback: callback()
         self._backlog = WriteBacklog()
+        self.start_bytes = 0
+        """The free space that a start of the broker needs."""
+        self._allowance_used = self._allowance_from = 0
+        """The bytes that internal topics have taken below the coordinators' share, and the free
+        space before they did."""
+        self.stops_coordinators = False
+        """Whether the last write of a coordinator was refused, on a disk that is still low."""
         self._checks = 0
         self._inodes = InodeBudget()
         self._paths: list[str] = []
@@ -151,16 +177,40 @@ class DiskGuard:
         volume = volume_of(self._fs, self._fullest if path is None else path)
         return DiskSpace(volume.total_bytes, volume.free_bytes, self._free_bytes_min)
 
-    def take(self, size: int) -> None:
-        """Account for a client's write of `size` bytes; raises KAFKA_STORAGE_ERROR if it must be
-        refused."""
+    def take(self, size: int, by_coordinator: bool = False) -> None:
+        """Account for a client's or a coordinator's write of `size` bytes; raises
+        KAFKA_STORAGE_ERROR if it must be refused."""
         if self._backlog.is_stuck and self._backlog.is_behind:
             raise KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, f"the disk of {self._directory} hangs")
         if self._backlog.is_full:
             text = f"the write-ahead log in {self._directory} has reached wal.max.bytes"
             raise KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, text)
-        if not self._admits(size):
+        if not (self._admits_coordinator(size) if by_coordinator else self._admits(size)):
             raise KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, self._nearly_full())
+
+    def _admits_coordinator(self, size: int) -> bool:
+        has_allowance = (self._allowance_used + size) * _ALLOWANCE <= self._free_bytes_min
+        floor = self._coordinators_floor()
+        if (self._free_bytes > floor and self._allows(size, floor, _INTERNAL)) or (
+            has_allowance and self.takes_internal(size)
+        ):
+            self.stops_coordinators = False
+        elif not self.stops_coordinators:
+            self.stops_coordinators = True
+            log.error("disk too full for groups and transactions", directory=self._directory)
+        return not self.stops_coordinators
+
+    def _coordinators_floor(self) -> int:
+        return self._free_bytes_min * 5 // 8
+
+    def takes_internal(self, size: int) -> bool:
+        """Return whether the disk has space for `size` bytes of an internal topic or of transaction
+        markers, and count them as used if so."""
+        floor = max(self._free_bytes_min * 3 // 8, self.start_bytes)
+        if not self._allows(size, floor + size, _INTERNAL):
+            return False
+        self._allowance_used += size
+        return True
 
     def _nearly_full(self) -> str:
         if not self._inodes.admits_write(_CLIENTS + 1 / _CLEARLY_MORE):
@@ -207,10 +257,13 @@ class DiskGuard:
         stop."""
         return self._free_bytes_min // 4
 
-    def takes_message(self, message: Message, size: int, *, is_new: bool) -> bool:
+    def takes_message(
+        self, message: Message, size: int, *, is_new: bool, is_internal: bool
+    ) -> bool:
         """Return whether the disk has space for a leader's Raft append or snapshot chunk of `size`
         bytes, and count the bytes as used if so. Otherwise the message must be dropped. `is_new`
-        means that the replica is still being copied to this broker."""
+        means that the replica is still being copied to this broker, and `is_internal` that it
+        belongs to a coordinator's topic."""
         half = self._free_bytes_min // 2
         if not (self.low or is_new) and self._allows(size, half + size, _FOLLOWERS):
             return True
@@ -224,7 +277,11 @@ class DiskGuard:
             )
         if is_whole:
             return self._allows(size, half // 2, _UPKEEP)
-        return self.takes_replicated(size)
+        if is_internal:
+            return self.takes_internal(size)
+        return self.takes_replicated(size) or (
+            _has_only_markers(message) and self.takes_internal(size)
+        )
 
     def takes_replicated(self, size: int) -> bool:
         """Return whether the disk has space for `size` bytes of replicated entries or of a new
@@ -236,11 +293,11 @@ class DiskGuard:
             self._set_full(True)
         return False
 
-    def has_inodes_for_replica(self) -> bool:
+    def has_inodes_for_replica(self, *, is_internal: bool) -> bool:
         """Return whether enough inodes are free to create another replica."""
         if self._inodes.reserve:
             self.check()
-        return not self._inodes.is_below(_NEW_REPLICAS)
+        return not self._inodes.is_below(_NEW_INTERNAL if is_internal else _NEW_REPLICAS)
 
     def has_space_to_roll(self) -> bool:
         """Return whether there is space to roll a segment, which periodic tasks do in order to
@@ -305,6 +362,10 @@ class DiskGuard:
         if inodes.has_unseen_writes:
             self._after_durable(partial(inodes.are_durable, inodes.writes))
         self._checks += 1
+        # What a compaction frees may be written again.
+        self._allowance_used = max(0, min(self._allowance_used, self._allowance_from - free))
+        if not self._allowance_used:
+            self._allowance_from = min(free, self._coordinators_floor())
         # Both flags clear at a higher level than they are set at, so that they do not flap.
         margin = self._free_bytes_min // _CLEARLY_MORE if self.low else 0
         lacks_inodes = inodes.is_below(_CLIENTS + (1 / _CLEARLY_MORE if self.low else 0))
@@ -322,7 +383,7 @@ class DiskGuard:
 
     def _set_low(self, low: bool) -> None:
         if low is not self.low:
-            self.low = low
+            self.low, self.stops_coordinators = low, False
             self._tell(self._free_bytes)
             self.on_low()
 
@@ -342,3 +403,11 @@ class DiskGuard:
             log.error("disk nearly full, refusing writes", minimum=self._free_bytes_min, **facts)
         else:
             log.warning("disk has free space again, accepting writes", **facts)
+
+
+def _has_only_markers(message: Message) -> bool:
+    return type(message) is AppendRequest and all(
+        len(entry.payload) >= HEADER_BYTES and parse_header(entry.payload).control
+        for entry in message.entries
+        if entry.kind is EntryKind.DATA
+    )

@@ -34,6 +34,7 @@ from metadata.quorum.groups import STATE_DIRECTORIES
 from metadata.settings import BrokerLayers, TopicConfig, topic_config
 from metadata.settings.kinds import DELAY_TOPIC
 from metadata.settings.tiering import restored_offsets
+from partitions.internal_topics import INTERNAL_TOPICS
 from partitions.object_stores.seam import ObjectStore
 from partitions.replicas.catch_up import CatchUp, CatchUpSettings
 from partitions.replicas.creation import (
@@ -156,6 +157,7 @@ class ReplicaManager:
             fs, reactor, settings.directory, settings.free_bytes_min, _log_replication, fail
         )
         self._guard.attach(engine)
+        self._guard.start_bytes = engine.wal.segment_bytes
         engine.has_space = self._has_space
         self.preferred = PreferredLeaders(
             engine,
@@ -290,7 +292,9 @@ class ReplicaManager:
     def _has_space(self, group: Group, message: Message, size: int) -> bool:
         replica = self.replicas.get(group.id)
         has_joined = replica is not None and replica.creation.joined_after is not None
-        return self._guard.takes_message(message, size, is_new=has_joined and group.node.is_learner)
+        is_new = has_joined and group.node.is_learner
+        is_internal = replica is not None and replica.topic in INTERNAL_TOPICS
+        return self._guard.takes_message(message, size, is_new=is_new, is_internal=is_internal)
 
     @property
     def files(self) -> FileCache:
@@ -423,12 +427,14 @@ class ReplicaManager:
     def _open(
         self, group: int, creation: Creation, recovered: RecoveredGroup, config: TopicConfig
     ) -> PartitionReplica:
-        if self._guard.low and was_never_written(recovered):
-            self._guard.check()
-            if self._guard.full:
+        if was_never_written(recovered):
+            if self._guard.low:
+                self._guard.check()
+            is_internal = creation.topic in INTERNAL_TOPICS
+            if self._guard.full and not (is_internal and self._guard.takes_internal(REPLICA_BYTES)):
                 raise OSError(errno.ENOSPC, _NEARLY_FULL)
-        if was_never_written(recovered) and not self._guard.has_inodes_for_replica():
-            raise OSError(errno.ENOSPC, _FEW_INODES)
+            if not self._guard.has_inodes_for_replica(is_internal=is_internal):
+                raise OSError(errno.ENOSPC, _FEW_INODES)
         log_config = self._starting_log_config(creation.topic, config)
         partition_log = creation.open_log(self._fs, group, recovered, log_config, self._files)
         return self._add(creation, partition_log, config)
@@ -645,10 +651,12 @@ class ReplicaManager:
         if self.is_unmounted:
             self._postpone(group, wanted, _UNMOUNTED)
             return False
-        if not self._guard.has_inodes_for_replica():
+        is_internal = creation.topic in INTERNAL_TOPICS
+        if not self._guard.has_inodes_for_replica(is_internal=is_internal):
             self._postpone(group, wanted, _FEW_INODES)
             return False
-        if not self._guard.takes_replicated(REPLICA_BYTES):
+        takes = self._guard.takes_internal if is_internal else self._guard.takes_replicated
+        if not takes(REPLICA_BYTES):
             self._postpone(group, wanted, _NEARLY_FULL)
             return False
         try:

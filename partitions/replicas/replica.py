@@ -284,7 +284,7 @@ class PartitionReplica:
             duplicate = self._check_sequence(header)
             if duplicate is not None:
                 return self._answer_duplicate(duplicate, wanted, on_done if waits else None)
-        self._guard.take(len(batch))
+        self._guard.take(len(batch), writer is PartitionWriter.COORDINATOR)
         append_time = NO_TIMESTAMP
         if (
             self.delay_partition is not None

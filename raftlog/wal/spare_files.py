@@ -6,7 +6,8 @@ Old segments are recycled strictly in order, each step durable before the next, 
 never leaves a gap in the log.
 
 A spare's header states its size and is written after the content and the size were synced. So a
-file with such a header is fully allocated, even if the process was interrupted.
+file with such a header is fully allocated, even if the process was interrupted. On a
+copy-on-write file system (ZFS, btrfs, APFS) that reserves nothing: each write takes new blocks.
 """
 
 from __future__ import annotations

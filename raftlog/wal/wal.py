@@ -848,6 +848,11 @@ class Wal:
         return 0 if groups < FEW_GROUPS else groups * GROUP_BYTES // self._segment_bytes
 
     @property
+    def segment_bytes(self) -> int:
+        """The size of a segment. A recovery needs that much free space, to copy the last one."""
+        return self._segment_bytes
+
+    @property
     def bound_bytes(self) -> int:
         """The size limit of the WAL's files. It holds only if writers respect `bytes_for_entries`,
         because the WAL itself refuses no record."""

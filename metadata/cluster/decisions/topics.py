@@ -142,6 +142,8 @@ def create_topic(
     of_store = tier_topic(image, request.name, None, configs, broker)
     if (target := target_of(image, configs)) is not None:
         defaults = defaults._replace(partitions=len(target.partitions))
+    if request.name in INTERNAL_TOPICS and full and not _can_avoid(image, request, defaults, full):
+        full = ()  # Coordinators may use a disk's reserve: a full disk must not stop consumers.
     layout = _layout(image, request, defaults, full)
     check_disks(layout, full)
     check_delay_topic_partitions(image, configs, len(layout), ErrorCode.INVALID_CONFIG)
@@ -254,6 +256,17 @@ def placed(
     if _machines(live + staying) >= min(factor, machines):
         down = staying
     return extend(layout, live, down, absent, start)
+
+
+def _can_avoid(
+    image: MetadataImage, request: NewTopic, defaults: TopicDefaults, full: Collection[int]
+) -> bool:
+    """Return whether a majority of each new partition's replicas can be on disks with space."""
+    try:
+        check_disks(_layout(image, request, defaults, full), full)
+    except MetadataError:
+        return False
+    return True
 
 
 def check_disks(layout: list[Replicas], full: Collection[int]) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from random import Random
 from types import SimpleNamespace
 from typing import Any
@@ -110,6 +111,36 @@ def test_other_leaders_entries_are_taken_down_to_half_the_minimum() -> None:
     assert rig.stops == [True]
     rig.free(MINIMUM)
     assert rig.stops == [True, False]
+
+
+def commit_until_refused(rig: Rig) -> int:
+    """Return the free bytes that a coordinator's writes leave."""
+    with suppress(KafkaError):
+        while True:
+            rig.guard.take(1000, True)
+            rig.disk.capacity_bytes -= 1000
+    assert rig.guard.stops_coordinators
+    return rig.disk.capacity_bytes
+
+
+@pytest.mark.parametrize(
+    ("free", "start_bytes", "left"),
+    [(0.99, 0, 9 / 16), (0.5, 0, 7 / 16), (0.4, 0, 3 / 8), (0.52, MINIMUM // 2, 1 / 2)],
+)
+def test_coordinators_take_only_their_part_of_the_reserve(free, start_bytes, left) -> None:
+    rig = Rig(int(free * MINIMUM))
+    rig.guard.start_bytes = start_bytes
+    assert not rig.accepts()
+    assert 0 <= commit_until_refused(rig) - left * MINIMUM <= 3000
+
+
+def test_coordinators_may_write_again_what_a_compaction_has_freed() -> None:
+    rig = Rig(MINIMUM // 2)
+    left = commit_until_refused(rig)
+    rig.free(left)
+    assert commit_until_refused(rig) == left
+    rig.free(left + 30_000)
+    assert commit_until_refused(rig) == left
 
 
 def test_what_waits_for_a_direct_write_counts_although_the_disk_does_not_show_it() -> None:
