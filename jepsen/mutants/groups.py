@@ -7,6 +7,7 @@ from typing import Any
 from jepsen.mutants.table import Patch, mutant
 from partitions.coordinators.groups.classic.group import ClassicGroup
 from partitions.coordinators.groups.consumer.group import ConsumerGroup
+from partitions.coordinators.groups.coordinator import GroupCoordinator
 from partitions.coordinators.runtime.appending import Appender
 from partitions.coordinators.runtime.loading import Loader
 from partitions.errors import ErrorCode
@@ -51,3 +52,22 @@ def fence_members_that_join_again(patch: Patch) -> None:
         return member
 
     patch.setattr(ConsumerGroup, "_sender", strict)
+
+
+@mutant()
+def overlook_pending_offsets(patch: Patch) -> None:
+    """Plant a bug: the deletion of a topic, a group or an offset leaves the offsets that open
+    transactions have written. Their commit brings them back."""
+
+    def committed(self: GroupCoordinator, key: Any) -> list[Any]:
+        offset = self.offsets(key.group).get((key.topic, key.partition))
+        return [] if offset is None else [offset]
+
+    patch.setattr(GroupCoordinator, "_values_of", committed)
+
+
+@mutant()
+def know_topics_by_name_alone(patch: Patch) -> None:
+    """Plant a bug: until its tombstone is written, a deleted topic's offset is returned for a new
+    topic of the same name."""
+    patch.setattr(GroupCoordinator, "is_of_deleted_topic", lambda self, topic, offset: False)

@@ -99,6 +99,7 @@ class ControllerClient:
         self._app = app
         self._is_up = is_up
         self._connected = connected
+        self._named_index = 0
         self._missed_us: int | None = None
         """No controller has been reachable since this time. It is None if the last operation found
         one."""
@@ -149,8 +150,13 @@ class ControllerClient:
             forget()
             on_done(False)
 
+        self._named_index = max(self._named_index, index)
         timer = self._reactor.call_at(self._reactor.now_us() + COVERED_US, late)
         forget = self._app.when_applied(index, covered)
+
+    def is_behind(self) -> bool:
+        """Return whether the controller has named an entry that this broker has yet to apply."""
+        return self._app.applied < self._named_index
 
     def _try(self, attempt: _Attempt) -> None:
         node = self.controller()

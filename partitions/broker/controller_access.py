@@ -88,6 +88,10 @@ class ControllerAccess:
         """Return the controller's broker id, or None if it is unknown."""
         return self._client.controller()
 
+    def is_metadata_behind(self) -> bool:
+        """Return whether the controller has named metadata that this broker has yet to apply."""
+        return self._client.is_behind()
+
     def electing(self) -> Collection[str]:
         """Return the names of the new topics whose first leaders this broker does not know yet."""
         return self._visibility.electing()

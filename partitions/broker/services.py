@@ -335,6 +335,7 @@ class _ForGroups(_Base):
 
     groups: GroupCoordinators
     catch_up: CatchUp
+    is_metadata_behind: Callable[[], bool]
     admission: TransactionAdmission
     share_groups: ShareLeader
 
@@ -458,6 +459,7 @@ class BrokerServices:
             **base,
             groups=coordinators.groups,
             catch_up=catch_up,
+            is_metadata_behind=controller.is_metadata_behind,
             admission=coordinators.admission,
             share_groups=self.share_leader,
         )

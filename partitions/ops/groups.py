@@ -109,7 +109,9 @@ def _offsets_of(
     """Map each partition that counts for a group's lag to its committed offset, or to None."""
     committed = coordinator.offsets(group_id)
     found: dict[tuple[str, int], int | None] = {
-        partition: each.offset for partition, each in committed.items() if each.offset >= 0
+        partition: each.offset
+        for partition, each in committed.items()
+        if each.offset >= 0 and not coordinator.is_of_deleted_topic(partition[0], each)
     }
 
     def partition_count(name: str) -> int:

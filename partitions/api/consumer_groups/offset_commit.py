@@ -159,7 +159,9 @@ class _Wanted:
         """
         epoch = self._services.groups.rewinds.present_epoch(topic.partitions[partition].group)
         before = self._stored.get((topic.name, partition))
-        return epoch if before is None else max(epoch, before.history_epoch)
+        if before is None or before.topic_id not in (b"", topic.topic_id):
+            return epoch
+        return max(epoch, before.history_epoch)
 
 
 def when_written(

@@ -7,7 +7,7 @@ partition of `__consumer_offsets`, because a deposed coordinator would return st
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from typing import NamedTuple, TypeVar
 
@@ -40,6 +40,9 @@ MEMBER_VERSION = 9
 TOP_ERROR_VERSION = 2
 """From this version, an OffsetFetch response has an error code for the whole request."""
 NO_OFFSET = -1
+METADATA_WAIT_US = 1_000_000
+"""OffsetFetch waits this long for the controller to confirm the broker's metadata. It then goes by
+what the broker knows, so that groups also start while there is no controller."""
 
 
 _Asked = fetching.OffsetFetchRequest | fetching.OffsetFetchRequestGroup
@@ -79,12 +82,14 @@ class _GroupFetch(NamedTuple):
         """Start to fill in one group's part of the OffsetFetch response, and make `gather` wait for
         it.
 
-        There are three steps, of which the first two may wait:
+        There are four steps, of which the first three may wait:
 
         1. A majority of replicas confirms that this broker is still the group's coordinator.
-        2. For each partition whose log was truncated (by a forced recovery or a restore) after its
+        2. The broker's metadata catches up. The client may have heard from another broker that a
+           topic was deleted and created again.
+        3. For each partition whose log was truncated (by a forced recovery or a restore) after its
            offset was committed, find out where it was truncated.
-        3. Read the committed offsets, and correct those of the truncated partitions.
+        4. Read the committed offsets, and correct those of the truncated partitions.
         """
         group_id = self.asked.group_id
         try:
@@ -98,14 +103,17 @@ class _GroupFetch(NamedTuple):
             if error or gather.done:
                 finish(error)
             else:
+                self._catch_up(coordinator, guarded(self.context, caught_up))
+
+        def caught_up(may_answer: bool) -> None:
+            if may_answer and not gather.done:
                 rewinds, positions = self.services.groups.rewinds, self._positions(coordinator)
                 rewinds.learn(positions, guarded(self.context, learned), coordinator.epoch)
+            else:
+                learned(False)
 
         def learned(is_known: bool) -> None:
-            if coordinator.state is not CoordinatorState.ACTIVE:
-                finish(ErrorCode.NOT_COORDINATOR)
-            else:
-                finish(ErrorCode.NONE if is_known else ErrorCode.COORDINATOR_LOAD_IN_PROGRESS)
+            finish(self._readiness(coordinator, is_known=is_known))
 
         def finish(error: ErrorCode) -> None:
             if gather.done:
@@ -119,6 +127,37 @@ class _GroupFetch(NamedTuple):
         self.result.error_code = ErrorCode.COORDINATOR_NOT_AVAILABLE.value
         gather.expect()
         coordinator.confirm(guarded(self.context, confirmed))
+
+    def _catch_up(self, coordinator: GroupCoordinator, done: Callable[[bool], None]) -> None:
+        """Wait for up-to-date metadata, and call `done` with False if it is known to be behind."""
+        if not coordinator.offsets(self.asked.group_id):
+            done(True)
+            return
+        services, waiting = self.services, [done]
+
+        def ended(is_current: bool = False) -> None:
+            if waiting:
+                timeout.cancel()
+                waiting.pop()(is_current or not services.is_metadata_behind())
+
+        timeout = services.timeouts.add(services.reactor.now_us() + METADATA_WAIT_US, ended)
+        services.catch_up(ended)
+
+    def _readiness(self, coordinator: GroupCoordinator, *, is_known: bool) -> ErrorCode:
+        """Return the error that makes the client try again, or NONE.
+
+        A new coordinator may not know yet if an offset is of a deleted topic, or of a new one.
+        Either guess could make the consumer skip records.
+        """
+        if coordinator.state is not CoordinatorState.ACTIVE:
+            return ErrorCode.NOT_COORDINATOR
+        is_unsure = not coordinator.knows_topics and any(
+            coordinator.is_of_deleted_topic(topic, offset)
+            for (topic, _), offset in self._stored(coordinator)
+        )
+        return (
+            ErrorCode.COORDINATOR_LOAD_IN_PROGRESS if is_unsure or not is_known else ErrorCode.NONE
+        )
 
     def _fault(self, coordinator: GroupCoordinator) -> ErrorCode:
         """Validate the member's id and epoch, if the request has them. Administration tools send
@@ -139,7 +178,22 @@ class _GroupFetch(NamedTuple):
         That epoch shows whether the log has been truncated since the commit, by a forced recovery
         (after the loss of a majority of replicas) or by a restore from backup.
         """
-        rewinds, offsets = self.services.groups.rewinds, coordinator.offsets(self.asked.group_id)
+        rewinds = self.services.groups.rewinds
+        for partition, offset in self._current(coordinator).items():
+            yield rewinds.group_of(*partition), rewinds.epoch_of(offset)
+
+    def _current(self, coordinator: GroupCoordinator) -> dict[TopicPartition, CommittedOffset]:
+        """Return the requested offsets, without those of deleted topics."""
+        return {
+            partition: offset
+            for partition, offset in self._stored(coordinator)
+            if not coordinator.is_of_deleted_topic(partition[0], offset)
+        }
+
+    def _stored(
+        self, coordinator: GroupCoordinator
+    ) -> Iterator[tuple[TopicPartition, CommittedOffset]]:
+        offsets = coordinator.offsets(self.asked.group_id)
         partitions: Iterable[TopicPartition] = offsets
         if self.asked.topics is not None:
             partitions = (
@@ -150,7 +204,7 @@ class _GroupFetch(NamedTuple):
             )
         for partition in partitions:
             if partition in offsets:
-                yield rewinds.group_of(*partition), rewinds.epoch_of(offsets[partition])
+                yield partition, offsets[partition]
 
     def _id_of(self, topic: _AskedTopic) -> bytes | None:
         by_id = self.context.api_version >= TOPIC_ID_VERSION
@@ -176,7 +230,7 @@ class _GroupFetch(NamedTuple):
         """Write the consumer group's committed offsets into its part of the OffsetFetch response:
         those of the requested partitions, or all of them if the request names no topics."""
         group_id, result = self.asked.group_id, self.result
-        offsets = coordinator.offsets_to_fetch(group_id)
+        offsets = self._current(coordinator)
 
         def parts(make: type[P], topic: _Topic) -> list[P]:
             found = []
@@ -302,8 +356,8 @@ def refuse_fetch(
 def delete(
     services: GroupServices, context: RequestContext, request: offset_delete.OffsetDeleteRequest
 ) -> Answer[offset_delete.OffsetDeleteResponse]:
-    """Handle OffsetDelete, which deletes a consumer group's committed offsets, except in topics
-    that its members subscribe to."""
+    """Handle OffsetDelete, which deletes a consumer group's committed and pending offsets, except
+    in topics that its members subscribe to."""
     group_id = request.group_id
     coordinator = find_coordinator(services, context, group_id, Operation.DELETE)
     in_use = _topics_in_use(coordinator, group_id)
@@ -323,8 +377,9 @@ def delete(
             parts.append(answer)
             if error is ErrorCode.NONE:
                 answers.append(answer)
-                if (asked.name, index) in coordinator.offsets(group_id):
-                    partitions[asked.name, index] = None
+                key = asked.name, index
+                if key in coordinator.offsets(group_id) or coordinator.is_unstable(group_id, key):
+                    partitions[key] = None
         topics.append(offset_delete.OffsetDeleteResponseTopic(name=asked.name, partitions=parts))
 
     def begin(done: Done) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass, field
 
 from partitions.api.framework.response_queue import ResponseQueue
@@ -20,6 +21,7 @@ class GroupServices(BaseServices):
     catch_up: CatchUp
     """This brings the broker's metadata up to date. Call it before any decision that depends on the
     metadata and is stored permanently."""
+    is_metadata_behind: Callable[[], bool]
     admission: TransactionAdmission
     share_groups: ShareLeader
     listings: ResponseQueue = field(default_factory=ResponseQueue)

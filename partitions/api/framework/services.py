@@ -126,6 +126,9 @@ class ControllerRequests(Protocol):
     def node(self) -> int | None:
         """Return the id of the broker that is the controller, or None if that is unknown."""
 
+    def is_metadata_behind(self) -> bool:
+        """Return whether the controller has named metadata that this broker has yet to apply."""
+
     def electing(self) -> Collection[str]:
         """Return the new topics whose first leaders this broker does not know yet. A topic stays in
         the list for a few seconds at most."""

@@ -8,7 +8,6 @@ group, which is created on demand.
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
-from functools import partial
 from itertools import chain
 
 import structlog
@@ -22,7 +21,6 @@ from partitions.coordinators.groups.kinds import Assigned, Classic, CoordinatedG
 from partitions.coordinators.groups.offsets import (
     CommittedGroup,
     CommittedGroups,
-    NameAndId,
     OffsetCommitter,
     TopicPartition,
     expired,
@@ -93,6 +91,7 @@ class GroupCoordinator(PartitionCoordinator):
         memory: MemberMemory,
         later: Callable[[Callable[[], None]], None],
         name_of: TopicName,
+        id_of: Callable[[str], bytes | None],
         is_being_filled: Callable[[str], bool],
     ) -> None:
         self._committed = CommittedGroups()
@@ -100,6 +99,9 @@ class GroupCoordinator(PartitionCoordinator):
         self.knows_topics = False
         """This becomes true once the coordinator has compared its loaded offsets with up-to-date
         metadata, and has begun to delete those of topics that no longer exist (`know_topics`)."""
+        self._id_of = id_of
+        self._assumed_ids: dict[str, bytes | None] = {}
+        """The ids of the topics whose loaded offsets name none, as of `know_topics`."""
         self.reactor, self.settings, self.name_of = reactor, settings, name_of
         self.rebalance_log = RebalanceLog(reactor)
         self.groups: dict[str, CoordinatedGroup] = {}
@@ -122,8 +124,6 @@ class GroupCoordinator(PartitionCoordinator):
         """These are the ids of groups that have lost their last committed offset, because a client
         deleted the offset or its topic. The groups still count as existing until the next periodic
         `expire`, so that a DeleteGroups request for them succeeds."""
-        self._deleted_topics: set[NameAndId] = set()
-        """These topics are deleted, and the deletion of their offsets is still going on."""
         self._timers = Deadlines[CoordinatedGroup](
             reactor, lambda group, us: group.tick(us), PAUSED_US
         )
@@ -161,14 +161,19 @@ class GroupCoordinator(PartitionCoordinator):
     @only_reads
     def ids(self) -> Collection[str]:
         """Return the ids of all groups, including those that only have offsets."""
-        return dict.fromkeys(chain(self.groups, self._committed.groups, self._emptied))
+        stored = chain(self._committed.groups, self._open.owners())
+        return dict.fromkeys(chain(self.groups, stored, self._emptied))
 
     @only_reads
     def find(self, group_id: str) -> CoordinatedGroup | None:
-        """Return the group with this id, whatever its kind, or None. A group that only has offsets
-        is returned as an empty classic group."""
+        """Return the group with this id, whatever its kind, or None. A group that only has
+        offsets, committed or pending, is returned as an empty classic group."""
         group = self.groups.get(group_id)
-        if group is None and (group_id in self._committed.groups or group_id in self._emptied):
+        if group is None and (
+            group_id in self._committed.groups
+            or group_id in self._open.owners()
+            or group_id in self._emptied
+        ):
             return Classic(self, group_id)
         return group
 
@@ -371,16 +376,28 @@ class GroupCoordinator(PartitionCoordinator):
         return {} if committed is None else committed.offsets
 
     @only_reads
-    def offsets_to_fetch(self, group_id: str) -> Mapping[TopicPartition, CommittedOffset]:
-        """Return a group's committed offsets, without those in deleted topics that still wait for
-        their tombstones. A consumer of a new topic with the same name would start at them."""
-        offsets, deleted = self.offsets(group_id), self._deleted_topics
-        if not deleted:
-            return offsets
-        return {key: x for key, x in offsets.items() if (key[0], x.topic_id) not in deleted}
+    def is_of_deleted_topic(self, topic: str, offset: CommittedOffset) -> bool:
+        """Return whether an offset belongs to a deleted topic, whose successor of the same name
+        must not get it. Its tombstone may still be on its way, or have been refused.
+
+        Until `knows_topics`, True may also mean that this broker has not heard of the topic yet.
+        """
+        return self._is_deleted(topic, offset.topic_id)
+
+    def _is_deleted(self, topic: str, topic_id: bytes) -> bool:
+        if topic_id or self.knows_topics:
+            stored = topic_id or self._assumed_ids.get(topic)
+            return stored is None or stored != self._id_of(topic)
+        return False
+
+    def _values_of(self, key: OffsetKey) -> list[CommittedOffset]:
+        """Return a key's committed offset, and its pending ones in open transactions."""
+        committed = self.offsets(key.group).get((key.topic, key.partition))
+        pending = self._open.values_of(key).values()
+        return [each for each in (committed, *pending) if each is not None]
 
     def delete_offsets(self, group_id: str, partitions: list[TopicPartition], done: Done) -> None:
-        """Delete committed offsets; `done` is called later."""
+        """Delete committed and pending offsets; `done` is called later."""
 
         def settled(error: ErrorCode) -> None:
             if error is ErrorCode.NONE and group_id not in self._committed.groups:
@@ -398,15 +415,15 @@ class GroupCoordinator(PartitionCoordinator):
         late: Iterable[OffsetKey] = (),
         more: Iterable[list[OffsetKey]] = (),
     ) -> None:
-        offset_deletion.OffsetDeletion(self._reactor, self._committed, self._appender).start(
+        offset_deletion.OffsetDeletion(self._reactor, self._values_of, self._appender).start(
             keys, done, late=late, more=more
         )
 
     # --- whole groups
 
     def delete(self, group_id: str, done: Done) -> ErrorCode:
-        """Delete a group and its offsets. Return an error to refuse at once; after NONE, `done` is
-        called later with the outcome."""
+        """Delete a group with its committed and pending offsets. Return an error to refuse at once;
+        after NONE, `done` is called later with the outcome."""
         group = self.find(group_id)
         if group is None:
             return ErrorCode.GROUP_ID_NOT_FOUND
@@ -418,58 +435,57 @@ class GroupCoordinator(PartitionCoordinator):
             self._emptied.pop(group_id, None)
             keys = [OffsetKey(group_id, *partition) for partition in self.offsets(group_id)]
             late = sorted(k for k in self._appender.keys_of(group_id) if type(k) is OffsetKey)
-            self._remove(keys, done, late=late)
+            self._remove(dict.fromkeys([*keys, *self._open.keys_of(group_id)]), done, late=late)
         return error
 
-    def know_topics(self, id_of: Callable[[str], bytes | None]) -> None:
-        """Delete the offsets of topics that no longer exist.
+    def know_topics(self) -> None:
+        """Begin to delete the offsets of topics that no longer exist.
 
-        `id_of(name)` returns a topic's id, or None if it does not exist. Its metadata must be at
-        least as new as the offsets that this coordinator has loaded.
+        The broker's metadata must be at least as new as the offsets that this coordinator has
+        loaded. An offset that was stored without a topic id is taken to belong to the topic that
+        has its name now. Every later commit has its topic's id.
         """
+        names = [name for name, topic_id in self._committed.topics() if not topic_id]
+        names += [key.topic for key in self._open.written_keys()]
+        self._assumed_ids = {name: self._id_of(name) for name in set(names)}
         self.knows_topics = True
-        self._forget(offset_deletion.not_as_in(id_of))
+        self.forget_deleted_topics()
 
-    def forget_topics(self, deleted: Mapping[str, bytes]) -> None:
-        """Delete the committed offsets of topics that were just deleted. `deleted` maps their names
-        to their ids.
-
-        An offset that was stored without a topic id can only be matched by name. It is deleted only
-        if this broker's metadata has caught up since the coordinator was loaded (`know_topics`).
-        Until then, `deleted` may report an old deletion, while the offset belongs to a newer topic
-        with the same name.
-        """
-        self._forget(offset_deletion.among(deleted, by_name=self.knows_topics))
-
-    def _forget(self, gone: offset_deletion.Gone) -> None:
-        """Delete the offsets of the topics that are `gone` now. That may take many appends, and
-        clients may commit in a new topic of the same name meanwhile. Those offsets stay, because
-        every new commit has its topic's id."""
-        if self.state is not CoordinatorState.ACTIVE:
+    def forget_deleted_topics(self) -> None:
+        """Delete the committed, pending and in-flight offsets of topics that no longer exist."""
+        if self.state is not CoordinatorState.ACTIVE or not self.knows_topics:
             return
-        topics = {topic: None for topic in self._committed.topics() if gone(*topic)}
-        late = offset_deletion.offsets_in(self._appender.unsettled(), gone)
-        if topics or late:
-            self._deleted_topics.update(topics.keys())
-            keys = self._offsets_in(topics)
-            self._remove(next(keys, []), partial(self._forgotten, topics), late=late, more=keys)
+        topics = {topic: None for topic in self._committed.topics() if self._is_deleted(*topic)}
+        pending = self._open.written_keys()
+        late = offset_deletion.offsets_in(self._appender.unsettled(), self._is_deleted)
+        if topics or pending or late:
+            committed = self._committed.offsets_in(topics, SLICE_GROUPS, SLICE_OFFSETS)
+            keys = map(self._to_forget, chain(committed, slices(pending, SLICE_OFFSETS)))
+            self._remove(next(keys, []), self._forgotten, late=late, more=keys)
 
-    def _offsets_in(self, topics: Collection[NameAndId]) -> Iterator[list[OffsetKey]]:
-        """Yield the offsets to delete in slices, and let their groups exist without them."""
-        for keys in self._committed.offsets_in(topics, SLICE_GROUPS, SLICE_OFFSETS):
-            self._emptied.update(dict.fromkeys([key.group for key in keys]))
-            yield sorted(keys)
+    def _to_forget(self, keys: Iterable[OffsetKey]) -> list[OffsetKey]:
+        """Select the keys to delete, and let their groups exist without them.
 
-    def _forgotten(self, topics: Iterable[NameAndId], error: ErrorCode) -> None:
-        self._deleted_topics.difference_update(topics)
+        A deletion may take many appends, and clients may commit in a new topic of the same name
+        meanwhile. A key with such an offset is left out, because its tombstone would delete both.
+        """
+        chosen = [
+            key
+            for key in sorted(set(keys))
+            if (values := self._values_of(key))
+            and all(self._is_deleted(key.topic, each.topic_id) for each in values)
+        ]
+        self._emptied.update(dict.fromkeys([key.group for key in chosen]))
+        return chosen
+
+    def _forgotten(self, error: ErrorCode) -> None:
         if error not in (ErrorCode.NONE, ErrorCode.NOT_COORDINATOR):
-            log.warning(
-                "cannot delete the offsets of deleted topics before they expire", reason=error.name
-            )
+            log.warning("cannot delete the offsets of deleted topics yet", reason=error.name)
 
     def expire(self) -> None:
-        """Delete offsets that have expired (KIP-211)."""
+        """Delete offsets that have expired (KIP-211), and those left over from deleted topics."""
         self._emptied.clear()
+        self.forget_deleted_topics()
         self._in_slices(self._expire_all())
 
     def _expire_all(self) -> Iterator[None]:
@@ -502,10 +518,9 @@ class GroupCoordinator(PartitionCoordinator):
         if group_id.startswith(REPLAY_GROUP):
             in_use |= {topic for (topic, _), each in committed.offsets.items() if each.metadata}
         partitions = expired(committed, in_use, left_ms, now_ms, retention_ms)
-        if partitions:
-            # refused deletions are repeated at the next check
-            self._remove(
-                [OffsetKey(group_id, *partition) for partition in partitions], lambda error: None
-            )
-        elif group and not committed.offsets:
+        # An open transaction keeps the offsets that it is about to replace, and their group.
+        keys = [OffsetKey(group_id, *each) for each in partitions]
+        if keys := [key for key in keys if key not in self._open]:
+            self._remove(keys, lambda error: None)  # a refusal is repeated at the next check
+        elif group and not committed.offsets and group_id not in self._open.owners():
             group.expire()

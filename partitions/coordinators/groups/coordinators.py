@@ -32,8 +32,7 @@ from raftlog.types import ReplicaId
 
 CATCH_UP_AGAIN_US = 5_000_000
 """If the metadata cannot catch up with the controller, a new coordinator retries after this time.
-It is short, because until then the offsets of deleted topics are kept, and could be mistaken for
-those of a new topic with the same name."""
+It is short, because until then it cannot answer for offsets of topics that it does not know."""
 SHARE_GROUP_EXISTS = "share_group_exists"
 
 
@@ -72,6 +71,7 @@ class GroupCoordinators(Coordinators[GroupCoordinator]):
             self.held,
             self._slices.later,
             self._name_of,
+            self._id_of,
             self._is_being_filled,
         )
         coordinator.on_loaded = partial(self._loaded, coordinator)
@@ -80,6 +80,10 @@ class GroupCoordinators(Coordinators[GroupCoordinator]):
     def _name_of(self, topic_id: bytes) -> str | None:
         topic = self._image().topics.get(topic_id)
         return None if topic is None else topic.name
+
+    def _id_of(self, name: str) -> bytes | None:
+        topic = self._image().topic(name)
+        return None if topic is None else topic.topic_id
 
     def _is_being_filled(self, topic: str) -> bool:
         return state_of(self._image().topic_config(topic)) is FILLING
@@ -92,13 +96,9 @@ class GroupCoordinators(Coordinators[GroupCoordinator]):
         coordinator already knew, would look deleted.
         """
 
-        def id_of(name: str) -> bytes | None:
-            topic = self._image().topic(name)
-            return None if topic is None else topic.topic_id
-
         def caught_up(sure: bool) -> None:
             if sure:
-                coordinator.know_topics(id_of)
+                coordinator.know_topics()
             else:
                 again_us = self._reactor.now_us() + CATCH_UP_AGAIN_US
                 self._reactor.call_at(again_us, partial(self._loaded, coordinator))
@@ -107,12 +107,9 @@ class GroupCoordinators(Coordinators[GroupCoordinator]):
             self._catch_up(caught_up)
 
     def image_changed(self, delta: ImageDelta) -> None:
-        """Delete all groups' committed offsets in the topics that the metadata change `delta` has
-        deleted."""
-        if delta.topics_deleted and self._coordinators:
-            gone = {topic.name: topic.topic_id for topic in delta.topics_deleted}
-            for coordinator in self._coordinators.values():
-                coordinator.forget_topics(gone)
+        """Delete all groups' offsets in the topics that the metadata change `delta` has deleted."""
+        for coordinator in self._coordinators.values() if delta.topics_deleted else ():
+            coordinator.forget_deleted_topics()
 
 
 class ShareGroupExistence:

@@ -1,13 +1,14 @@
 """Deletes any number of committed offsets, in appends of limited size.
 
 Clients may commit between two appends, and these commits must stay: an offset is deleted only if it
-has not changed since the deletion began.
+has not changed since the deletion began. A tombstone also discards what open transactions have
+written before it (`runtime.open_changes`), so their pending offsets count like committed ones.
 """
 
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator
 
 from partitions.coordinators.groups.offsets import CommittedGroups
 from partitions.coordinators.groups.records import CommittedOffset, Key, OffsetKey, size_of
@@ -32,12 +33,18 @@ class OffsetDeletion:
     """This deletes one set of committed offsets, append by append. If it fails, some of the offsets
     may already be deleted."""
 
-    def __init__(self, reactor: Reactor, committed: CommittedGroups, appender: Appender) -> None:
+    def __init__(
+        self,
+        reactor: Reactor,
+        values_of: Callable[[OffsetKey], list[CommittedOffset]],
+        appender: Appender,
+    ) -> None:
+        """`values_of` returns the committed and pending offsets that a tombstone would delete."""
         self._reactor = reactor
-        self._committed = committed
+        self._values_of = values_of
         self._appender = appender
-        self._left: deque[tuple[OffsetKey, object]] = deque()
-        """These committed offsets remain to be deleted. Each key is paired with its value when the
+        self._left: deque[tuple[OffsetKey, list[CommittedOffset]]] = deque()
+        """These offsets remain to be deleted. Each key is paired with its values when the
         deletion began, so that an offset that a client has committed again since then is kept."""
         self._more: Iterator[list[OffsetKey]]
         self._done: Done
@@ -67,7 +74,7 @@ class OffsetDeletion:
         self._appender.submit(changes, self._written)
 
     def _queue(self, keys: list[OffsetKey]) -> None:
-        self._left.extend([(key, self._committed.value(key)) for key in keys])
+        self._left.extend([(key, self._values_of(key)) for key in keys])
 
     def _written(self, error: ErrorCode) -> None:
         if error is not ErrorCode.NONE:
@@ -98,12 +105,13 @@ class OffsetDeletion:
         for _ in range(min(len(self._left), CHECKED_MAX)):
             if size <= 0:
                 break
-            key, value = self._left.popleft()
+            key, values = self._left.popleft()
+            now = set(map(id, self._values_of(key)))
             # Values are compared by identity: a new commit of an equal offset is another object,
-            # and must survive.
+            # and must survive. A pending offset stays the same object when it is committed.
             if self._appender.is_pending(key):
-                self._left.append((key, value))
-            elif self._committed.value(key) is value:
+                self._left.append((key, values))
+            elif now and now.issubset(map(id, values)):
                 changes.append(StateChange(key, None))
                 size -= size_of(changes[-1])
         return changes
@@ -137,28 +145,3 @@ def offsets_in(changes: Iterable[StateChange], gone: Gone) -> list[OffsetKey]:
             and gone(key.topic, value.topic_id)
         ]
     )
-
-
-def not_as_in(id_of: Callable[[str], bytes | None]) -> Gone:
-    """Return a predicate that says whether the topic of a committed offset, given by name and id,
-    was deleted.
-
-    `id_of` returns the current id for a topic name, or None. The topic counts as deleted if the
-    name is unknown now, or belongs to a topic with another id.
-    """
-
-    def gone(name: str, topic_id: bytes) -> bool:
-        now = id_of(name)
-        return now is None or topic_id not in (b"", now)
-
-    return gone
-
-
-def among(deleted: Mapping[str, bytes], *, by_name: bool) -> Gone:
-    """Return a predicate that matches the topics in `deleted`, which maps names to ids. An offset
-    without a topic id matches by name only if `by_name` is true."""
-
-    def gone(name: str, topic_id: bytes) -> bool:
-        return deleted.get(name) == topic_id if topic_id else by_name and name in deleted
-
-    return gone

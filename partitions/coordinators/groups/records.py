@@ -81,8 +81,8 @@ class CommittedOffset(NamedTuple):
     retention applies."""
     topic_id: bytes = b""
     """This is the id of the offset's topic, or empty if it is unknown; then only the name
-    identifies the topic. It is not stored if `expire_ms` is set, because that version of the record
-    has no field for it."""
+    identifies the topic. If `expire_ms` is set, the record has no field for it. It is then stored
+    in trailing bytes, which earlier releases ignore, unless `history_epoch` needs them."""
     history_epoch: int = 0
     """This shows whether the offset was committed before or after a forced recovery or a restore
     truncated the partition's log (see the module `rewinds`).
@@ -160,7 +160,9 @@ def encode_value(value: CommittedOffset | bytes | None) -> bytes | None:
         history_epoch=history_epoch,
     )
     data = encode_data(record, record.version)
-    return data + _INT32.pack(history_epoch) if history_epoch and expire_ms >= 0 else data
+    if expire_ms < 0:
+        return data
+    return data + (_INT32.pack(history_epoch) if history_epoch else topic_id)
 
 
 def encode_group(value: GroupValue) -> bytes:
@@ -244,6 +246,7 @@ def _decode_offset(data: bytes) -> CommittedOffset:
     if value.version == _WITH_EXPIRY:
         rest = data[_WITH_EXPIRY_BYTES + _bytes_of(value.metadata) :]
         history_epoch = _INT32.unpack(rest)[0] if len(rest) == _INT32.size else 0
+        topic_id = rest if len(rest) == len(_NO_TOPIC_ID) else b""
     fields = value.offset, value.leader_epoch, value.metadata, value.commit_ms, value.expire_ms
     return CommittedOffset(*fields, topic_id, history_epoch)
 

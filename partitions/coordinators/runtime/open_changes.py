@@ -12,7 +12,7 @@ transaction's record counts at the position where it was written, and not at its
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Collection, Iterator
 from operator import itemgetter
 from typing import Any, NamedTuple
 
@@ -48,6 +48,8 @@ class OpenChanges:
         self._writers: dict[Key, dict[int, None]] = {}
         """This maps each record key to the ids of the producers whose open transactions have
         written it, in the order of those writes."""
+        self._keys: dict[Any, dict[Key, None]] = {}
+        """The keys of `_writers`, grouped by their owner, such as a group id."""
         self._written = 0
         self.size_bytes = 0
 
@@ -59,6 +61,25 @@ class OpenChanges:
         """Return whether a transaction that is still open has written a record with this key."""
         return key in self._writers
 
+    @only_reads
+    def owners(self) -> Collection[str]:
+        """Return the owners, such as group ids, for which open transactions have written."""
+        return self._keys.keys()
+
+    @only_reads
+    def keys_of(self, owner: str) -> Collection[Key]:
+        """Return the keys of this owner that open transactions have written."""
+        return self._keys.get(owner, ())
+
+    @only_reads
+    def values_of(self, key: Key) -> dict[int, Any]:
+        """Return what open transactions have written for this key, by producer id."""
+        return {each: self._changes[each][key][1] for each in self._writers.get(key, ())}
+
+    def written_keys(self) -> list[Key]:
+        """Return all keys that open transactions have written."""
+        return list(self._writers)
+
     def add(self, producer_id: int, change: StateChange) -> None:
         """Hold back a change that a transaction has written to the log, until the transaction
         ends."""
@@ -67,6 +88,7 @@ class OpenChanges:
         self._drop(producer_id, change.key)
         mine[change.key] = (self._written, change.value)
         self._writers.setdefault(change.key, {})[producer_id] = None
+        self._keys.setdefault(change.key[0], {})[change.key] = None
         self.size_bytes += self._size_of(change)
 
     def items(self) -> Iterator[tuple[int, StateChange]]:
@@ -116,4 +138,6 @@ class OpenChanges:
             writers = self._writers[key]
             del writers[producer_id]
             if not writers:
-                del self._writers[key]
+                del self._writers[key], self._keys[key[0]][key]
+                if not self._keys[key[0]]:
+                    del self._keys[key[0]]

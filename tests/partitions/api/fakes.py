@@ -507,6 +507,9 @@ class FakeServices(BrokerServices):
     def node(self) -> int | None:
         return self.node_id
 
+    def is_metadata_behind(self) -> bool:
+        return False
+
     def electing(self) -> tuple[str, ...]:
         return ()
 

@@ -82,9 +82,10 @@ def test_offsets_expire_in_all_slices():
 def test_the_deletion_of_a_topic_reads_only_the_groups_that_have_its_offsets():
     def count(size):
         services, coordinator = with_groups(size)
+        coordinator.know_topics()
         stored = offset_record("g0", 0, 5, "gone", GONE)
         coordinator._committed.apply(records.decode(stored.key, stored.value))
-        lines = lines_run(lambda: coordinator.forget_topics({"gone": GONE}))
+        lines = lines_run(coordinator.forget_deleted_topics)
         go_on(services)
         assert list(coordinator.offsets("g0")) == [("t", 0)]
         return lines
@@ -98,7 +99,7 @@ def test_the_offsets_of_a_deleted_topic_go_in_slices():
             *[offset_record(f"g{each}", 0, 5, "gone", GONE) for each in range(size)]
         )
         coordinator = services.groups.at(0)
-        most = lines_run(lambda: coordinator.forget_topics({"gone": GONE}))
+        most = lines_run(coordinator.know_topics)
         for _ in range(size // SLICE_GROUPS):
             most = max(most, lines_run(services.reactor.settle), lines_run(replica.commit))
         assert not any(coordinator.offsets(f"g{each}") for each in range(size))

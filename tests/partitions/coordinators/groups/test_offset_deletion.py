@@ -48,9 +48,12 @@ class Removed(Partition):
             else:
                 self.log.commit_first()
 
+    def values_of(self, key: OffsetKey) -> list[Any]:
+        return [value] if (value := self.books.value(key)) else []
+
     def begin(self, late: list[OffsetKey]) -> None:
         self.before = dict(self.last)
-        removal = OffsetDeletion(self.reactor, self.books, self.appender)
+        removal = OffsetDeletion(self.reactor, self.values_of, self.appender)
         removal.start(KEYS, self.outcomes.append, late=late)
 
     def end(self) -> None:

@@ -87,6 +87,10 @@ def test_keys_of_newer_kinds_are_passed_over(kind: int) -> None:
             CommittedOffset(100, -1, "", 5, 99),
             struct.pack(">hq", 1, 100) + string("") + struct.pack(">qq", 5, 99),
         ),
+        (
+            CommittedOffset(100, -1, "", 5, 99, TOPIC_ID),
+            struct.pack(">hq", 1, 100) + string("") + struct.pack(">qq", 5, 99) + TOPIC_ID,
+        ),
     ],
 )
 def test_offsets(value: CommittedOffset, written: bytes) -> None:
