@@ -135,6 +135,7 @@ MEANINGS: Final = {
     "nonlinearizable-store": "no order of the operations explains the answers of the store",
     "offline-replica": "a replica is offline although nothing has damaged it",
     "refused-command": "an operator's valid request was refused",
+    "revived-offset": "a group got an offset that was deleted, or whose topic was",
     "skipped-by-time": "a search by time skipped a record of that time",
     "slow-recovery": "the cluster did not serve soon after a partition had healed",
     "early-deletion": "records were deleted although retention.ms and retention.bytes keep them",

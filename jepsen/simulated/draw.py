@@ -88,6 +88,8 @@ HISTORIES: Final = {"restore": 1, "clone": 1, "staging": levels.TIERED_STORAGE}
 cloned broker, and a second cluster that runs beside the original (`staging`). Each maps to the
 cluster feature level that it needs. They are chosen with a separate random generator, so they do
 not affect a seed's other choices."""
+GROUP_STORIES: Final = ("full-disks", "deletions")
+"""These activities test groups on full disks, and deletions under open transactions."""
 DEAD_LETTER_TOPICS: Final[Mapping[str, dict[str, str]]] = {
     "plain": {},
     "compacted": {"cleanup.policy": "compact", "segment.bytes": "2000"},
@@ -183,6 +185,8 @@ def draw(seed: int) -> Draw:
     queue_feature = random.choice(("compaction", "tiering", "rolling"))
     apart = Random(f"{NAME}/{seed}/histories")
     histories = [name for name in HISTORIES if apart.random() < 0.25 and HISTORIES[name] <= level]
+    for_groups = Random(f"{NAME}/{seed}/groups")
+    activities += tuple(name for name in GROUP_STORIES if for_groups.random() < 0.25)
     return Draw(
         workload=random.choice(MAIN_WORKLOADS),
         sides=some(SIDE_WORKLOADS, 0.2),

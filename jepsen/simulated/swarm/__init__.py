@@ -18,5 +18,6 @@ the checks find.
   repeats a batch at a replica that has truncated it, and `staging` starts a second cluster from
   copies of the disks.
 - On clusters of their own: `histories` restores a cluster from snapshots and clones a broker,
-  `healing` and `tight_repair` test automatic repair, and `stops` tests `can-stop`.
+  `healing` and `tight_repair` test automatic repair, and `stops` tests `can-stop`. `groups` fills
+  the disks under groups, and deletes topics under open transactions.
 """

@@ -20,6 +20,7 @@ from jepsen.simulated.swarm import commands, lone_faults, recovering, retries, s
 from jepsen.simulated.swarm.backups import Backups
 from jepsen.simulated.swarm.copying import Copying, Mirroring
 from jepsen.simulated.swarm.findings import Findings
+from jepsen.simulated.swarm.groups import DeletionDraw, Deletions, FullDisks, FullDisksDraw
 from jepsen.simulated.swarm.healing import Healing
 from jepsen.simulated.swarm.histories import CloneScript, RestoreDraw, RestoreScript
 from jepsen.simulated.swarm.ledgers import Ledger
@@ -119,6 +120,12 @@ class SwarmRun(SimulatedRun):
             RestoreScript(seed, random("restore"), restore, settings).run(self._findings)
         if "clone" in self._draw.activities:
             CloneScript(seed, random("clone"), settings).run(self._findings)
+        if "full-disks" in self._draw.activities:
+            disks = FullDisksDraw.draw(random("full disks"))
+            FullDisks(seed, settings).run(disks, self._findings)
+        if "deletions" in self._draw.activities:
+            deletions = [DeletionDraw.draw(random(f"deletion {number}")) for number in range(4)]
+            Deletions(seed, settings).run(deletions, self._findings)
 
     async def _prepare(self) -> None:
         client, draw = self.cluster.client(), self._draw

@@ -69,6 +69,7 @@ def test_every_workload_fault_and_pair_of_features_is_drawn():
     assert {name for each in draws for name in each.activities} == {
         *tables.ACTIVITIES,
         *tables.HISTORIES,
+        *tables.GROUP_STORIES,
     }
     assert sum(each.has_late_retry for each in draws) > len(draws) / 3
     pairs = {(a, b) for each in draws for own in each.ledgers for a in own for b in own}
