@@ -63,6 +63,8 @@ OF_THE_RUN: Final = (
     doubts.UNTESTED,
     doubts.LEADERS,
     "faults",
+    evidence.RAN,
+    evidence.NOT_RUN,
     "effects",
     "no effect",
     "broken on purpose",

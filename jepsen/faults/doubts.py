@@ -30,8 +30,12 @@ NO_LEADER: Final = (
     "the adapter has a failover_s, but its leader() named no node to isolate: let it return one"
 )
 _EACH: Final = "try --nemesis partition:one --each SECONDS, with three times the failover time"
-SAME_LEADERS: Final = f"no leader changed, so no failover was tested: {_EACH}"
-UNKNOWN_LEADERS: Final = f"the adapter names no leader, so no failover was seen: {_EACH}"
+SAME_LEADERS: Final = (
+    f"no leader changed, so no failover was tested: give the adapter a failover_s, or {_EACH}"
+)
+UNKNOWN_LEADERS: Final = (
+    f"no failover was seen, because the adapter has no leader() that names one: add it, or {_EACH}"
+)
 
 
 def never_ran(faults: Sequence[str]) -> str:

@@ -17,6 +17,8 @@ NO_EFFECT: Final = "no effect"
 """Under this key, a run's statistics (`Verdict.figures`) have a sentence for each injected fault
 that had no effect."""
 SUMMARY: Final = "faults"
+RAN: Final = "faults that ran"
+NOT_RUN: Final = "faults not run"
 
 States = Mapping[int, State | None]
 
@@ -53,7 +55,9 @@ def figures(rows: Sequence[Mapping[str, Any]]) -> dict[str, Any]:
         for each in rows
         if each["had_effect"] is False
     ]
-    return {SUMMARY: summary, EFFECTS: list(rows), **({NO_EFFECT: missed} if missed else {})}
+    ran = ", ".join(dict.fromkeys(each["fault"] for each in rows))
+    entries = {SUMMARY: summary, RAN: ran, EFFECTS: list(rows)}
+    return entries | ({NO_EFFECT: missed} if missed else {})
 
 
 def named(nodes: Iterable[int]) -> str:

@@ -278,15 +278,14 @@ class LiveRun(RunContext):
         if plan.each_s is not None:
             await nemesis.run(at_pace(in_turn(plan.faults, plan.each_s), plan.pace))
             return
-        # The time limit only ends the random faults. Those that are missing come after it, so that
-        # they change nothing of what the seed has drawn.
-        until = trio.current_time() + plan.time_limit_s
+        # The time limit only covers the random faults. The failover comes before it and missing
+        # faults after it, so that neither changes what the seed has drawn.
         if LEADER_CUT_OFF in names and (failover_s := failover_of(self._system)):
             self._has_failed_over = await self._has_leader(failover_s)
             await nemesis.run([failover(failover_s)])
             self._missing.pop("partition", None)
-        self._random_until_ns = plan.time_limit_s * 1e9
-        with trio.move_on_at(until):
+        self._random_until_ns = self.now_ns() + plan.time_limit_s * 1e9
+        with trio.move_on_after(plan.time_limit_s):
             await nemesis.run(at_pace(fault_sets(plan.faults, random), plan.pace))
         self._random_until_ns = inf
         if self._missing:
@@ -306,6 +305,9 @@ class LiveRun(RunContext):
         """Return statistics and warnings on whether the injected faults had an effect, for
         `Verdict.figures`. They cannot be derived from the recorded operations."""
         figures, untested = evidence.figures(self.effects), []
+        ran = {row["fault"] for row in self.effects}
+        idle = [each for each in self._plan.faults if each.partition(":")[0] not in ran]
+        figures |= {evidence.NOT_RUN: ", ".join(idle)} if idle else {}
         has_peers = len(self._system.nodes) > 1
         if self._missing:
             untested.append(doubts.never_ran(list(self._missing)))

@@ -85,7 +85,8 @@ def _length(results: Mapping[str, Any]) -> dict[str, str]:
 
 def _head(results: Mapping[str, Any]) -> Iterator[Element]:
     figures = results["verdict"]["figures"] if results["ended"] else {}
-    run = [("seed", str(results["seed"])), ("faults", ", ".join(results["faults"]) or "none")]
+    selected = ", ".join(results["faults"]) or "none"
+    run = [("seed", str(results["seed"])), ("faults selected", selected)]
     rows = [
         *([("file", results["file"])] if "file" in results else run),
         *([] if results.get("has_times", True) else [("times", "none: each line counts as 1 µs")]),

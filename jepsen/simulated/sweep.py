@@ -10,7 +10,9 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from functools import partial
 from itertools import chain, islice, takewhile
-from queue import SimpleQueue
+from multiprocessing import active_children
+from multiprocessing.process import BaseProcess
+from queue import Empty, SimpleQueue
 from typing import Final
 
 from jepsen.mutants.table import MUTANTS
@@ -18,6 +20,7 @@ from jepsen.simulated.plan import SimulationPlan
 from jepsen.simulated.runner import RunOutcome, simulate
 from raftlog import launcher
 
+WATCH_S: Final = 0.5
 RUNS_MAX: Final = 50
 """A worker process is replaced after this many runs, because each one leaves fragmented memory
 behind."""
@@ -36,8 +39,7 @@ def sweep(plans: Sequence[SimulationPlan], processes: int) -> Iterator[RunOutcom
     if len(plans) == 1:
         yield simulate(plans[0])
         return
-    with launcher.pool(processes, partial(_begin, mutants), RUNS_MAX) as pool:
-        yield from pool.imap_unordered(_brief, plans)
+    yield from _in_workers(iter(plans), processes, mutants)
 
 
 def sweep_for(
@@ -54,15 +56,33 @@ def sweep_for(
     if processes == 1:
         yield from map(_brief, in_time)
         return
+    yield from _in_workers(in_time, processes, first.mutants)
+
+
+def _in_workers(
+    plans: Iterator[SimulationPlan], processes: int, mutants: Sequence[str]
+) -> Iterator[RunOutcome]:
+    """Simulate the plans in a pool, and raise ChildProcessError if one of its workers dies.
+
+    The pool itself would replace the worker, and wait for its result for ever.
+    """
     ended, running = SimpleQueue[RunOutcome | BaseException](), 0
-    with launcher.pool(processes, partial(_begin, first.mutants), RUNS_MAX) as pool:
+    others, workers = set(active_children()), set[BaseProcess]()
+    with launcher.pool(processes, partial(_begin, mutants), RUNS_MAX) as pool:
         while True:
-            for plan in islice(in_time, processes - running):
+            for plan in islice(plans, processes - running):
                 pool.apply_async(_brief, (plan,), callback=ended.put, error_callback=ended.put)
                 running += 1
             if not running:
                 return
-            outcome, running = ended.get(), running - 1
+            workers = {each for each in workers if each.exitcode != 0}
+            workers |= set(active_children()) - others
+            for code in filter(None, [each.exitcode for each in workers]):
+                raise ChildProcessError(f"a process of the simulation has ended with status {code}")
+            try:
+                outcome, running = ended.get(timeout=WATCH_S), running - 1
+            except Empty:
+                continue
             if isinstance(outcome, BaseException):
                 raise outcome
             yield outcome

@@ -288,7 +288,8 @@ def test_a_history_goes_to_jepsen_and_comes_back(run: Run, quorate: Runner) -> N
     alone = quorate("jepsen", "analyze", "history.edn")
     assert (alone.code, "add --workload" in alone.err) == (254, True)
     again = quorate("jepsen", "analyze", "history.edn", "--workload", "register", "-o", "json")
-    del made["directory"], made["faults"], made["effects"], made["leaders"]  # not in a history
+    not_in_a_history = "directory", "faults", "faults that ran", "effects", "leaders"
+    made = {name: value for name, value in made.items() if name not in not_in_a_history}
     said = json.loads(again.out)
     assert "nonlinearizable" in Path(said.pop("report")).read_text(encoding="ascii")
     assert said == made | {"file": "history.edn"}

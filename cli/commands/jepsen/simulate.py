@@ -19,6 +19,7 @@ from cli.input.param_type import ParamType
 from cli.input.values import Seconds
 from cli.shared_options import output_option
 from cli.terminal.output import emit_rows, note
+from partitions.tools.errors import Failed
 
 if TYPE_CHECKING:
     from jepsen.simulated import RunOutcome
@@ -146,13 +147,19 @@ def simulate(
         for each in ([workload] if workload else default_workloads(name, number))
     )
     processes = processes or os.cpu_count() or 1
+    count = None
     if time_limit_s is None:
         listed = list(plans)
-        note(f"runs: {len(listed)}, first seed: {seed}")
-        found = list(_watched(sweep(listed, processes), len(listed), store))
+        count = len(listed)
+        note(f"runs: {count}, first seed: {seed}")
+        outcomes = sweep(listed, processes)
     else:
         note(f"seconds: {time_limit_s:g}, first seed: {seed}")
-        found = list(_watched(sweep_for(plans, processes, time_limit_s), None, store))
+        outcomes = sweep_for(plans, processes, time_limit_s)
+    try:
+        found = list(_watched(outcomes, count, store))
+    except ChildProcessError as error:
+        raise Failed(str(error)) from error
     emit_rows(output, _rows(found), COLUMNS)
     click.get_current_context().exit(CODES[worst(outcome.verdict for outcome in found)])
 

@@ -18,6 +18,7 @@ if TYPE_CHECKING:
     from jepsen.checkers.verdict import Verdict
 
 VALID, INVALID, UNKNOWN, BAD_ARGUMENTS, CRASH = 0, 1, 2, 254, 255
+LISTED_MAX = 10
 CODES: Final = {True: VALID, False: INVALID, None: UNKNOWN}
 METAVAR_MAX: Final = 200
 """`--help` lists an option's choices only if they take fewer characters than this. Longer lists
@@ -153,6 +154,8 @@ def emit_verdict(output: str, path: Path, verdict: Verdict, report: Path | None 
         tell_no_effect(verdict)
         shown_elsewhere = "effects", "no effect", "untested"
         figures = {name: it for name, it in figures.items() if name not in shown_elsewhere}
+        if len(unread := figures.get("never-read", ())) > LISTED_MAX:
+            figures["never-read"] = f"{len(unread):,} elements; --output json lists them"
     record = {
         "verdict": WORDS[verdict.valid],
         **figures,

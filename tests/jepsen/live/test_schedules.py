@@ -130,10 +130,25 @@ class Electing(MemorySystem):
 
 def test_a_stated_failover_time_isolates_the_leader_for_three_times_as_long():
     system = Electing(links=BusyLinks())
-    (only,), figures = ran(["partition"], limit_s=5, system=system, pace=4)
-    assert (only.ended - only.begun) / 1e9 == pytest.approx(30)
+    (first, *_), figures = ran(["partition"], limit_s=5, system=system, pace=4)
+    assert (first.ended - first.begun) / 1e9 == pytest.approx(30)
     assert system.links.cuts[0] == set(between([LEADER], [1, 3]))
     assert figures.keys().isdisjoint([doubts.LEADERS, doubts.UNTESTED])
+
+
+@pytest.mark.parametrize("seed", range(5))
+def test_a_stated_failover_time_takes_nothing_from_the_other_faults(seed):
+    names, system = ["kill", "pause", "partition"], Electing(links=BusyLinks())
+    (_, *stated), _ = ran(names, 30, seed, system, are_named=False)
+    plain, _ = ran(names, 30, seed, are_named=False)
+    assert [each.fault for each in stated] == [each.fault for each in plain] != []
+
+
+def test_the_figures_name_the_faults_that_ran_and_the_others():
+    system = Electing(links=BusyLinks())
+    _, figures = ran(["kill", "pause:one", "partition"], 0.01, system=system, are_named=False)
+    assert figures["faults that ran"] == "partition"
+    assert figures["faults not run"] == "kill, pause:one"
 
 
 def test_a_run_without_another_leader_names_each():

@@ -68,6 +68,15 @@ def test_the_faults_that_no_scenario_has() -> None:
         assert met == {outcome.plan.name}
 
 
+def test_a_sweep_ends_if_its_processes_die_at_their_start(monkeypatch, tmp_path):
+    (tmp_path / "sitecustomize.py").write_text(
+        "import os, sys\nif '--multiprocessing-fork' in sys.orig_argv: os._exit(3)"
+    )
+    monkeypatch.syspath_prepend(tmp_path)
+    with pytest.raises(ChildProcessError, match="status 3"):
+        list(sweep([SimulationPlan("queue", "power", 1)] * 2, 1))
+
+
 @pytest.mark.sim
 def test_mutants_are_applied_in_every_process(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(sweeping, "builtins", monkeypatch)  # undo the patches of this process
