@@ -19,6 +19,7 @@ class HealthCause(Enum):
     DISK_FULL = "disk_full"
     SHARED_ADDRESS = "shared_address"
     RACK = "majority_in_one_rack"
+    DEAD_LETTERS_STUCK = "dead_letters_stuck"
     CERTIFICATE = "certificate_expires"
     CERTIFICATE_REFUSED = "certificate_refused"
     FORMER_ADDRESS = "former_address"

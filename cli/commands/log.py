@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import sys
 import time
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import click
 
@@ -18,6 +18,7 @@ from cli.shared_options import Target, output_option, target_options
 from cli.terminal.output import echo, emit_json, emit_rows, note
 from partitions.tools.admin.topic_partitions import PartitionSelection
 from partitions.tools.errors import PreconditionFailed
+from partitions.tools.words import size
 
 if TYPE_CHECKING:
     from cli.offline.dump.lines import DumpLine
@@ -28,15 +29,23 @@ _BROKERS = {
     "directory": "DIRECTORY",
     "replicas": "REPLICAS",
     "offline": "OFFLINE",
-    "bytes": "BYTES",
-    "free_bytes": "FREE BYTES",
-    "total_bytes": "TOTAL BYTES",
+    "bytes": "SIZE",
+    "free_bytes": "FREE",
+    "total_bytes": "TOTAL",
 }
+_TOPICS = {
+    "topic": "TOPIC",
+    "replicas": "REPLICAS",
+    "bytes": "SIZE",
+    "broker": "MOST ON BROKER",
+    "broker_bytes": "SIZE THERE",
+}
+TOPICS_MAX = 20
 _COPIES = {
     "id": "BROKER",
     "topic": "TOPIC",
     "partition": "PARTITION",
-    "bytes": "BYTES",
+    "bytes": "SIZE",
     "offline": "OFFLINE",
 }
 PROGRESS_S = 5.0
@@ -56,7 +65,7 @@ def log() -> None:
     shell_complete=complete_topics,
     help="Count this topic only. May be repeated.",
 )
-@click.option("--partitions", is_flag=True, help="List every replica.")
+@click.option("--partitions", is_flag=True, help="List every replica instead of the topics.")
 @output_option
 @target_options
 @click.pass_context
@@ -64,6 +73,9 @@ def dirs(
     ctx: click.Context, topics: tuple[str, ...], partitions: bool, output: str, target: Target
 ) -> None:
     """Show every broker's data directory: replicas, their size, and the free space.
+
+    The largest topics follow, each with the size of all its replicas, and with the broker that has
+    the most of it. JSON has the sizes in bytes.
 
     OFFLINE counts replicas that are out of service; their files are kept, so the size includes
     them. JSON always lists every replica. Exits with 1 unless all brokers respond and no replica is
@@ -85,14 +97,33 @@ def dirs(
 
 
 def _emit_tables(rows: list[LogDirRow], partitions: bool) -> None:
-    emit_rows("table", rows, _BROKERS)
+    from partitions.tools.admin.log_dirs import topic_sizes
+
+    emit_rows("table", _with_units(rows), _BROKERS)
     if partitions:
         echo()
-        copies = [{"id": row["id"], **copy} for row in rows for copy in row["partitions"]]
-        emit_rows("table", copies, _COPIES)
+        copies: list[dict[str, Any]] = [
+            {"id": row["id"], **copy} for row in rows for copy in row["partitions"]
+        ]
+        emit_rows("table", _with_units(sorted(copies, key=lambda copy: -copy["bytes"])), _COPIES)
+    elif topics := topic_sizes(rows):
+        echo()
+        emit_rows("table", _with_units(topics[:TOPICS_MAX]), _TOPICS)
+        if len(topics) > TOPICS_MAX:
+            note(f"smaller topics: {len(topics) - TOPICS_MAX}; --partitions lists everything")
     for row in rows:
         if row["reason"]:
             note(f"broker {row['id']} ({row['address']}): {row['reason']}")
+
+
+def _with_units(rows: Iterable[Mapping[str, Any]]) -> list[dict[str, Any]]:
+    return [
+        {
+            name: size(it) if name.endswith("bytes") and it is not None else it
+            for name, it in row.items()
+        }
+        for row in rows
+    ]
 
 
 @log.command(epilog="Example: quorate log dump /var/lib/quorate --topic orders:0 --records")

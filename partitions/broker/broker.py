@@ -57,6 +57,7 @@ from partitions.ops.high_watermarks import HighWatermarks
 from partitions.ops.warnings import (
     of_addresses,
     of_certificates,
+    of_dead_letters,
     of_delay_topic_contents,
     of_delay_topics,
     of_disk,
@@ -458,6 +459,7 @@ class Broker:
                 *(node, self.metadata.image, self.services.share_leader),
                 self.services.coordinators.share_states,
             ),
+            *of_dead_letters(self.services.dead_letters.stuck(), self.services.share_leader),
             *of_delay_topics(self.delay_partitions.problems()),
             *of_delay_topic_contents(
                 self.delay_partitions.keeping(), self.delay_partitions.lacking_partitions()

@@ -473,6 +473,7 @@ class BrokerServices:
             response_budget=responses,
             poll_budget=polls,
             share_state_topic=topics.share_states,
+            stuck_dead_letters=self.dead_letters.stuck,
         )
         self.for_streams = StreamsServices(
             **for_groups, streams_topics=StreamsTopics(self.for_groups, calls)

@@ -15,6 +15,7 @@ from metadata.input.text import shell_word
 from partitions.coordinators.groups.share import bounds
 from partitions.coordinators.groups.share.leader import ShareLeader
 from partitions.coordinators.groups.share.state_coordinators import ShareStateCoordinators
+from partitions.coordinators.groups.share.state_records import ShareKey
 from partitions.coordinators.runtime.coordinator import CoordinatorState
 from partitions.health_causes import HealthCause, HealthWarning, two_replicas_text
 from partitions.ops.health import CertificateExpiry
@@ -167,6 +168,15 @@ def of_share_groups(
             yield HealthWarning(HealthCause.SHARE_GROUP_FULL, f"{text}: {reason}", [topic.name])
     if any(each.is_full for each in states.by_state()[CoordinatorState.ACTIVE]):
         yield HealthWarning(HealthCause.SHARE_GROUP_FULL, f"broker {node}: {bounds.STORED_STATE}")
+
+
+def of_dead_letters(stuck: Mapping[ShareKey, str], leader: ShareLeader) -> Iterator[HealthWarning]:
+    """Warn about share groups whose dead letters cannot be written; `stuck` has the reasons."""
+    reasons = {key.group_id: reason for key, reason in stuck.items()}
+    for group, reason in nsmallest(SHARE_GROUPS_MAX, reasons.items()):
+        text = f"the dead letters of share group {group} are stuck: {reason}"
+        topic = leader.rules(group).dead_letter_topic
+        yield HealthWarning(HealthCause.DEAD_LETTERS_STUCK, text, [topic])
 
 
 def of_moves(stuck: Mapping[str, str], incomplete: Mapping[str, str]) -> Iterator[HealthWarning]:

@@ -13,7 +13,7 @@ from partitions import wire
 from partitions.client import ClientError, FailureStage
 from partitions.client.sockets import run
 from partitions.errors import ErrorCode
-from partitions.tools.admin.log_dirs import row, without_copies
+from partitions.tools.admin.log_dirs import row, topic_sizes, without_copies
 from partitions.tools.admin.quorum import describe, summarize
 from tests.cli.conftest import Runner, answering
 
@@ -109,6 +109,13 @@ def test_a_brokers_row() -> None:
     assert [each["offline"] for each in found["partitions"]] == [False, True, False]
     narrow = row(3, AT, log_dirs(), {"b"})
     assert (narrow["replicas"], narrow["bytes"], narrow["offline"]) == (1, 40, 0)
+
+
+def test_topics_are_added_up_with_the_largest_first() -> None:
+    rows = [row(3, AT, log_dirs(), {"a"}), row(4, AT, log_dirs(), set())]
+    rows[0]["partitions"][0]["bytes"] += 1
+    found = [tuple(each.values()) for each in topic_sizes(rows)]
+    assert found == [("a", 4, 61, 3, 31), ("b", 1, 40, 4, 40)]
 
 
 def test_a_topic_that_no_broker_has_is_found_out_when_all_have_answered() -> None:

@@ -241,6 +241,7 @@ def test_a_queue_is_created_and_counted(
     assert "settings changed" in quorate("queue", "create", "t", "--if-not-exists").out
     broker.write(TopicPartition("dlq.t", 0), [1, 1])
     none = {"backoff": 0, "delayed": 0, "overdue": 0, "expired": 0, "full": False, "limits": []}
+    none |= {"dead_letter_problem": None}
     rows = json.loads(quorate("queue", "stats", "-o", "json").out)
     assert [(row.pop("topic"), row.pop("group")) for row in rows] == [("jobs", "jobs"), ("t", "t")]
     assert rows == [

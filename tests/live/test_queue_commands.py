@@ -96,6 +96,7 @@ def test_locks_last_as_long_as_the_command(
     counts = {"open": 1, "locked": 1, "done": 0, "dead": 0, "workers": 2}
     names = {"queue": "slow", "topic": "slow", "group": "slow"}
     none = {"backoff": 0, "delayed": 0, "overdue": 0, "expired": 0, "full": False, "limits": []}
+    none |= {"dead_letter_problem": None}
     assert stats == [names | counts | none]
     seen.touch()
     for each in both:

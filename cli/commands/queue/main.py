@@ -255,7 +255,7 @@ def list_queues(names: tuple[str, ...], output: str, target: Target) -> None:
     and are not open yet; OVERDUE counts those of them that are already due.
 
     A queue is FULL if a limit keeps its workers from acquiring more messages. A note names the
-    limit.
+    limit. Another one says why dead letters are stuck, which count as OPEN.
 
     Up to 16 MiB of a topic are read to count its messages. Beyond that, or without the permission
     to read, offsets are counted instead, including those of transaction markers and of messages
@@ -278,6 +278,8 @@ def list_queues(names: tuple[str, ...], output: str, target: Target) -> None:
     for row in rows:
         for each in row["limits"][:LIMITS_NAMED_MAX]:
             note(f"quorate: partition {each['partition']} of {row['queue']}: {each['reason']}")
+        if problem := row["dead_letter_problem"]:
+            note(f"quorate: warning: the dead letters of {row['queue']} are stuck: {problem}")
 
 
 async def _rows(client: Client, names: tuple[str, ...]) -> list[QueueStats]:

@@ -29,8 +29,9 @@ from partitions.tools.errors import Denied, Failed, Incomplete, Invalid, error_f
 from partitions.tools.words import size
 
 if TYPE_CHECKING:
-    from partitions.client import Client, ClientError
+    from partitions.client import Client, ClientError, TopicPartition
     from partitions.errors import ErrorCode
+    from partitions.tools.admin.topic_partitions import PartitionSelection
     from partitions.tools.admin.topics import PartitionRow
 
 TIER_COLUMNS = {
@@ -419,12 +420,11 @@ def trim(
 
     if (before is None) is not everything:
         raise Invalid("give --before OFFSET, or --everything")
-    found = run(
-        target,
-        topics.preview_trim if dry_run else topics.trim,
-        PartitionSelection(name, partitions),
-        before,
-    )
+    selection, kept_bytes = PartitionSelection(name, partitions), None
+    if dry_run:
+        found = run(target, topics.preview_trim, selection, before)
+    else:
+        found, kept_bytes = run(target, _trim, selection, before)
     rows, failures = [], []
     for topic_partition, first in sorted(found.items()):
         row = {"topic": name, "partition": topic_partition.partition, "first_offset": None}
@@ -440,3 +440,20 @@ def trim(
     emit_rows(output, rows, columns)
     if failures:
         raise failed_of(failures, len(rows))
+    if kept_bytes:
+        note(
+            f"quorate: {name} still takes {size(kept_bytes)} on the brokers' disks: only segments "
+            "that end before the first offset are deleted (see segment.bytes)"
+        )
+
+
+async def _trim(
+    client: Client, selection: PartitionSelection, before: int | None
+) -> tuple[Mapping[TopicPartition, int | ClientError], int | None]:
+    """Trim, and also return the topic's size on disk if that has not fallen."""
+    from partitions.tools.admin import log_dirs, topics
+
+    size_before = None if before is None else await log_dirs.size_of(client, selection.topic)
+    found = await topics.trim(client, selection, before)
+    size_after = size_before and await log_dirs.size_of(client, selection.topic)
+    return found, size_after if size_before and size_after and size_after >= size_before else None

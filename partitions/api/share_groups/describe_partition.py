@@ -37,6 +37,7 @@ def handle(
 
     def found(error: ErrorCode, stored: ShareSnapshot | None) -> None:
         body.limit = bounds.reached_by(leader, key)
+        body.dead_letter_problem = services.stuck_dead_letters().get(key, "")
         if error is ErrorCode.POLICY_VIOLATION:
             error, body.limit = ErrorCode.NONE, bounds.STORED_STATE
         if stored is None or stored.state.start == NO_OFFSET:

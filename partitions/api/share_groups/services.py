@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 
 from metadata.rpc import Rpc
@@ -11,6 +12,7 @@ from partitions.api.framework.coordinator_topic import CoordinatorTopic
 from partitions.api.framework.leadership import PartitionLeadership
 from partitions.api.framework.services import Partitions
 from partitions.api.share_groups.sessions import ShareSessions
+from partitions.coordinators.groups.share.state_records import ShareKey
 from partitions.storage.readers.pool import ReadPool
 
 
@@ -26,4 +28,5 @@ class ShareServices(GroupServices):
     response_budget: ByteBudget
     poll_budget: ByteBudget
     share_state_topic: CoordinatorTopic
+    stuck_dead_letters: Callable[[], Mapping[ShareKey, str]] = dict
     share_sessions: ShareSessions = field(default_factory=ShareSessions)

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+from collections import Counter, defaultdict
 from collections.abc import Container, Iterable
 from typing import TypedDict
 
+from metadata.settings.internal_topics import is_internal
 from partitions import wire
 from partitions.client import Client, ClientError, by_topic
 from partitions.errors import ErrorCode
@@ -46,12 +48,31 @@ class LogDirRow(TypedDict):
     error_kind: str | None
 
 
+class TopicSize(TypedDict):
+    """The replicas of a topic on all brokers, and the broker that has the most of its bytes."""
+
+    topic: str
+    replicas: int
+    bytes: int
+    broker: int
+    broker_bytes: int
+
+
 async def collect(client: Client, topics: Iterable[str]) -> list[LogDirRow]:
     """Describe each broker's data directory, with its free space and its replicas' sizes, sorted by
     broker id. If `topics` is not empty, only their replicas are counted."""
     wanted, addresses = set(topics), await brokers(client)
     answers = await ask_each(client, addresses, step_s(ASK_S, client.timeout_s), ask)
     return [row(node, addresses[node], answers[node], wanted) for node in sorted(answers)]
+
+
+async def size_of(client: Client, topic: str) -> int | None:
+    """Return the bytes of a topic on all brokers, or None unless every broker tells them."""
+    try:
+        rows = await collect(client, [topic])
+    except ClientError:
+        return None
+    return None if any(row["reason"] for row in rows) else sum(row["bytes"] or 0 for row in rows)
 
 
 async def require_all_topics_visible(client: Client, listed: Container[str]) -> None:
@@ -71,6 +92,27 @@ async def require_all_topics_visible(client: Client, listed: Container[str]) -> 
                 f"the brokers have topics that you may not describe, such as {unlisted[0]}",
                 "this needs the permission DESCRIBE on all topics",
             )
+
+
+def topic_sizes(rows: Iterable[LogDirRow]) -> list[TopicSize]:
+    """Add up the replicas of each topic, and return the largest topic first."""
+    replicas, held = Counter[str](), defaultdict[str, Counter[int]](Counter)
+    for row in rows:
+        for copy in row["partitions"]:
+            replicas[copy["topic"]] += 1
+            held[copy["topic"]][row["id"]] += copy["bytes"]
+    found = [
+        TopicSize(
+            topic=topic,
+            replicas=replicas[topic],
+            bytes=by_broker.total(),
+            broker=broker,
+            broker_bytes=most,
+        )
+        for topic, by_broker in sorted(held.items())
+        for broker, most in by_broker.most_common(1)
+    ]
+    return sorted(found, key=lambda each: -each["bytes"])
 
 
 def without_copies(rows: Iterable[LogDirRow], topics: Iterable[str]) -> list[str]:
@@ -136,6 +178,7 @@ def row(
         if not wanted or topic.name in wanted
         for part in topic.partitions
     ]
+    partitions.sort(key=lambda each: is_internal(each["topic"]))
     return {
         "id": node,
         "address": str(address),

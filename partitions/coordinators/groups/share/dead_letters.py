@@ -23,6 +23,7 @@ from typing import NamedTuple, Protocol
 from metadata.cluster.image import Topic
 from partitions.coordinators.groups.share.dead_letter_batch import Demands, build_dead_letters
 from partitions.coordinators.groups.share.leader import GroupRules, LedSharePartition
+from partitions.coordinators.groups.share.state_records import ShareKey
 from partitions.errors import KafkaError
 from partitions.replicas.interface import Replica
 from partitions.replicas.offline import read_error
@@ -80,7 +81,8 @@ class _Trouble:
         self.since_us = since_us
         self.logged_us: int | None = None
         self.reason: str | None = None
-        self.partitions: set[LedSharePartition] = set()
+        self.partitions: dict[LedSharePartition, str] = {}
+        """The share partitions whose last write has failed, each with the reason."""
 
     def is_news(self, reason: str | None, now_us: int) -> bool:
         """Return whether to log now that a group's dead letters cannot be written because of
@@ -126,6 +128,12 @@ class DeadLetterWriter:
         group that has had this problem the longest. Return 0 if no group has it."""
         now_us = self._reactor.now_us()
         return max([now_us - each.since_us for each in self._troubles.values()], default=0) / 1e6
+
+    def stuck(self) -> dict[ShareKey, str]:
+        """Return the share partitions whose dead letters have failed for some seconds, and why."""
+        since_us = self._reactor.now_us() - PATIENCE_US
+        lasting = [each for each in self._troubles.values() if each.since_us <= since_us]
+        return {led.key: reason for each in lasting for led, reason in each.partitions.items()}
 
     def write(self, led: LedSharePartition) -> None:
         """Start a background task that writes the failed records of the share partition `led` to
@@ -214,7 +222,7 @@ class DeadLetterWriter:
         self.failures += 1
         now_us, group_id = self._reactor.now_us(), led.key.group_id
         trouble = self._troubles.setdefault(group_id, _Trouble(now_us))
-        trouble.partitions.add(led)
+        trouble.partitions[led] = str(error.message)
         if trouble.is_news(error.message, now_us):
             log.error(
                 "dead letters cannot be written",
@@ -230,7 +238,7 @@ class DeadLetterWriter:
         trouble = self._troubles.get(led.key.group_id)
         if trouble is None:
             return
-        trouble.partitions.discard(led)
+        trouble.partitions.pop(led, None)
         if not trouble.partitions:
             del self._troubles[led.key.group_id]
             if trouble.logged_us is not None:

@@ -74,6 +74,8 @@ class Backlog(NamedTuple):
     limit: str | None = None
     """If the partition's leader gives the share group's members no further records because a limit
     is reached, this describes that limit. Otherwise it is None."""
+    dead_letter_problem: str = ""
+    """Why the leader cannot write the group's dead letters, if that is so."""
 
 
 async def backlogs(
@@ -90,7 +92,9 @@ async def backlogs(
         said = await unless_lacking(share_partitions.describe(client, group, partition))
         if said is None:
             return Backlog(partitions[partition].lag, partitions[partition].passed)
-        return Backlog(said.open_offsets, said.deleted_offsets, said.limit)
+        return Backlog(
+            said.open_offsets, said.deleted_offsets, said.limit, said.dead_letter_problem
+        )
 
     found: dict[TopicPartition, Backlog] = {}
     for some in slices(list(partitions), ASKED_AT_ONCE):

@@ -41,6 +41,8 @@ class QueueStats(TypedDict):
     overdue: int
     full: bool
     limits: list[QueueLimit]
+    dead_letter_problem: str | None
+    """Why rejected messages cannot be written to the dead-letter topic, and stay open."""
     topic: str
     group: str
 
@@ -116,6 +118,8 @@ async def stats(
             for at, each in said.items()
             if each.limit
         ],
+        "dead_letter_problem": max([x.dead_letter_problem for x in said.values()], default="")
+        or None,
         "topic": queue.topic,
         "group": queue.group,
     }

@@ -3,13 +3,24 @@
 from __future__ import annotations
 
 import json
+import re
 import subprocess
 import sys
 
 import pytest
 
 from cli.exits import ExitCode, exit_code
-from partitions.client import Client, ClientError, FailureStage, TopicPartition, records
+from partitions.client import (
+    Client,
+    ClientError,
+    FailureStage,
+    LeaderDestination,
+    TopicPartition,
+    records,
+)
+from partitions.client.groups import resets
+from partitions.client.groups.descriptions import GroupProtocol
+from partitions.client.groups.share_consumer import REJECT, ClientShareSession, PartitionId
 from partitions.errors import ErrorCode
 from partitions.records import Record, build_batch
 from partitions.tools.admin.topic_partitions import offsets_failure
@@ -54,9 +65,12 @@ def test_a_topic_lives_from_create_to_delete(ask, quorate, simulated):
     client = Client(simulated.network(), simulated.bootstrap)
     simulated.run(records.produce(client, TopicPartition("orders", 1), batch))
     assert ask("topic trim orders -p 1 --before 2")[0]["first_offset"] == 2
+    assert "orders still takes" in quorate("topic", "trim", "orders", "-p1", "--before=2").err
+    assert re.search(r"\norders +9 +\d+ B +\d +\d+ B\n", quorate("log", "dirs").out)
     rows = ask("topic describe orders --offsets")
     assert [(row["first_offset"], row["next_offset"]) for row in rows] == [(0, 0), (2, 5), (0, 0)]
     assert "OFFSET_OUT_OF_RANGE" in quorate("topic", "trim", "orders", "-p1", "--before=9").err
+    assert "still takes" not in quorate("topic", "trim", "orders", "-p1", "--before=5").err
     assert quorate("topic", "trim", "orders", f"--before={2**63}").code == ExitCode.USAGE
 
     result = quorate("topic", "delete", "missing", "orders", "-o", "json")
@@ -65,6 +79,40 @@ def test_a_topic_lives_from_create_to_delete(ask, quorate, simulated):
     assert (there["outcome"], there["error"]) == ("deleted", None)
     assert (result.code, "1 of 2 failed" in result.err) == (ExitCode.FAILED, True)
     assert ask("topic delete orders --if-exists")[0]["outcome"] == "did not exist"
+
+
+def test_stuck_dead_letters_are_a_warning_until_their_topic_exists(ask, quorate, simulated):
+    ask("queue create jobs")
+    ask("topic delete dlq.jobs")
+    client, image = simulated.client(), simulated.brokers[1].broker.metadata.image
+
+    async def reject():
+        batch = build_batch([Record(value=b"bad")], base_timestamp=client.network.wall_ms())
+        await client.produce("jobs", 0, bytes(batch))
+        partition = PartitionId(image.topic("jobs").topic_id, 0)
+        await resets.set_offsets(
+            client, "jobs", GroupProtocol.SHARE, {TopicPartition("jobs", 0): 0}
+        )
+        leader = await client.locate(LeaderDestination("jobs", 0))
+        session = ClientShareSession(client, leader, "jobs", "member", 5)
+        while not (await session.fetch({partition}, 100, 3000)).messages:
+            pass
+        await session.acknowledge(partition, [(0, REJECT)])
+        session.close()
+
+    def warnings():
+        simulated.run(sleep())
+        told = quorate("cluster", "health"), quorate("queue", "list")
+        assert [each.code for each in told] == [ExitCode.OK] * 2
+        return [bool(re.search(r"are stuck: .*dlq\.jobs", each.out + each.err)) for each in told]
+
+    async def sleep():
+        await simulated.sleep(15_000_000)
+
+    simulated.run(reject())
+    assert warnings() == [True, True]
+    ask("queue create jobs --if-not-exists")
+    assert warnings() == [False, False]
 
 
 def test_an_impossible_replication_factor_is_refused_with_a_reason(quorate, simulated):
