@@ -7,8 +7,9 @@ Brokers use this internal RPC, which returns an error code for each partition of
                         [[topic, partition], ...]], ...]  ->  [[error, ...], ...]
 
 The markers of one iteration of the event loop go to a broker in one request. A failed marker is
-retried when leaders change, or after a pause. The sender stops when its coordinator is closed: the
-next coordinator sends all markers again, and a partition recognizes a marker that it already has.
+retried when leaders change, or after a pause. So is an unanswered one whose partition has got
+another leader. The sender stops when its coordinator is closed: the next coordinator sends all
+markers again, and a partition recognizes a marker that it already has.
 """
 
 from __future__ import annotations
@@ -65,7 +66,7 @@ led by that broker that still need its commit or abort marker."""
 class _Task:
     """This tracks one transaction's marker, and the partitions that do not have it yet."""
 
-    __slots__ = ("_done", "end", "is_wanted", "missing")
+    __slots__ = ("_done", "asked", "end", "is_wanted", "missing")
 
     def __init__(
         self,
@@ -76,6 +77,8 @@ class _Task:
     ) -> None:
         self.end = end
         self.missing = missing
+        self.asked: dict[TopicPartition, int] = {}
+        """The broker to which each partition's marker was last sent."""
         self._done: Callable[[], None] | None = done
         self.is_wanted = is_wanted
 
@@ -105,12 +108,13 @@ class MarkerSender:
         self._image = image
         self._catch_up = catch_up
         self._leaders = leaders
-        self._tasks: set[_Task] = set()
+        self._tasks: dict[_Task, None] = {}
         """These transactions still have markers to write."""
         self._fresh: list[_Task] = []
         self._failed: dict[int, _Task] = {}
         """These transactions have markers that could not be written, and wait for the next retry.
         They are keyed by Python's `id()` of the object."""
+        self._is_following = False
         self._timer: Timer | None = None
         self._unwatch: Callable[[], None] = lambda: None
 
@@ -124,8 +128,9 @@ class MarkerSender:
         """Write the marker `end` to all partitions, and then call `done`. Give up without calling
         it once `is_wanted()` is false."""
         task = _Task(end, set(partitions), done, is_wanted)
-        self._tasks.add(task)
+        self._tasks[task] = None
         self._begin(task)
+        self._follow_later()
 
     @property
     @only_reads
@@ -134,7 +139,7 @@ class MarkerSender:
         return sum(len(task.missing) for task in self._tasks)
 
     def _finish(self, task: _Task) -> None:
-        self._tasks.discard(task)
+        self._tasks.pop(task, None)
         task.finish()
 
     def _begin(self, task: _Task) -> None:
@@ -147,7 +152,7 @@ class MarkerSender:
         by_node: dict[int, list[Part]] = {}
         for task in fresh:
             if not task.is_wanted():
-                self._tasks.discard(task)
+                self._tasks.pop(task, None)
                 continue
             if not task.missing:
                 self._finish(task)
@@ -176,8 +181,32 @@ class MarkerSender:
             if leader is None:
                 self._again(task)
             else:
+                task.asked[partition] = leader.node
                 found.setdefault(leader.node, []).append(partition)
         return found
+
+    def _follow_later(self) -> None:
+        if self._tasks and not self._is_following:
+            self._is_following = True
+            self._reactor.call_at(self._reactor.now_us() + AGAIN_US, self._follow_leaders)
+
+    def _follow_leaders(self) -> None:
+        """Send markers again whose partitions have another leader than the one that was asked.
+
+        A frozen broker is replaced long before the call to it times out, and a commit waits.
+        """
+        self._is_following = False
+        for task in self._tasks:
+            if any(self._has_moved(each, task.asked.get(each)) for each in task.missing):
+                self._begin(task)
+        self._follow_later()
+
+    def _has_moved(self, partition: TopicPartition, asked: int | None) -> bool:
+        topic = self._image().topic(partition[0])
+        if asked is None or topic is None or partition[1] >= len(topic.partitions):
+            return False
+        leader = self._leaders.leader(topic.partitions[partition[1]].group)
+        return leader is not None and leader.node != asked
 
     def _forget_deleted(self, task: _Task, partition: TopicPartition, sure: bool) -> None:
         """Handle a partition that needs a transaction marker but was missing from this broker's

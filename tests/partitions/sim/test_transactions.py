@@ -21,6 +21,7 @@ from partitions.records import Record, build_batch
 from partitions.testing import SimCluster, SimConsumer
 from partitions.testing.reading import visible
 from partitions.testing.transactions import SimCommitter, TransactionalProducer
+from raftlog.engine.transfer_backoff import TransferBackoff
 from raftlog.testing.network import PERFECT
 
 TOPIC = "words"
@@ -197,6 +198,28 @@ def test_a_commit_waits_some_seconds_for_its_markers(version, outage, monkeypatc
 
     if outage == "long":
         world.producer.timeout_s = 30
+    cluster.run(story())
+
+
+def test_a_marker_that_gets_no_answer_goes_to_the_next_leader(monkeypatch):
+    world = World(2)
+    cluster = world.cluster
+
+    async def story():
+        await world.begin()
+        await world.write(0, b"paid")
+        replica = cluster.replicas(TOPIC, 0)[cluster.leader(TOPIC, 0).node]
+        with monkeypatch.context() as patch:
+            patch.setattr(MarkerWriter, "write", lambda *given: None)
+            ending = cluster.spawn(world.producer.end(commits=True))
+            await cluster.sleep(100_000)
+        group = replica.group_handle
+        successor = next(each for each in group.node.configuration.voters if each != group.node.me)
+        TransferBackoff(cluster.reactor).start(group, successor)
+        await ending
+        assert len(await visible(cluster.client(), TOPIC)) == 1
+
+    world.producer.timeout_s = 30
     cluster.run(story())
 
 
