@@ -282,7 +282,9 @@ class LiveRun(RunContext):
         # faults after it, so that neither changes what the seed has drawn.
         if LEADER_CUT_OFF in names and (failover_s := failover_of(self._system)):
             self._has_failed_over = await self._has_leader(failover_s)
+            state = random.getstate()
             await nemesis.run([failover(failover_s)])
+            random.setstate(state)
             self._missing.pop("partition", None)
         self._random_until_ns = self.now_ns() + plan.time_limit_s * 1e9
         with trio.move_on_after(plan.time_limit_s):

@@ -449,7 +449,7 @@ def trim(
 
 async def _trim(
     client: Client, selection: PartitionSelection, before: int | None
-) -> tuple[Mapping[TopicPartition, int | ClientError], int | None]:
+) -> tuple[dict[TopicPartition, int | ClientError], int | None]:
     """Trim, and also return the topic's size on disk if that has not fallen."""
     from partitions.tools.admin import log_dirs, topics
 
