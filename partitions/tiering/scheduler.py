@@ -16,6 +16,7 @@ from typing import Any, Final, NamedTuple
 
 from partitions.object_stores.seam import (
     ObjectStore,
+    ObjectStoreDenied,
     ObjectStoreError,
     ObjectStoreUnavailable,
 )
@@ -257,14 +258,35 @@ class Queues:
         self.scrubs = Scheduler(
             reactor, "remote scrub", self, lambda: 1, lambda: limits().scrub_bytes_per_second
         )
+        self._reactor = reactor
+        self._refusing: set[str] = set()
+        """The folders in which the object store has refused the last deletion."""
         self._warnings = WarningLimit(reactor)
         self._has_warned = False
 
     async def remove(self, store: ObjectStore, keys: Sequence[str]) -> None:
-        """Delete the objects `keys` with one request, and update the metrics. Raises
-        ObjectStoreError."""
+        """Delete the objects `keys`, usually with one request. Raises ObjectStoreError.
+
+        A retention policy may refuse them for weeks, and with GCS and Azure each refused object
+        costs a request. So a retry begins with one object, and doubles that until one is refused.
+        It begins at a random key, so that an object that stays locked holds up no others for good.
+        """
         if not keys:
             return
+        folder, size = keys[0].rpartition("/")[0], len(keys)
+        if folder in self._refusing:
+            start, size = self._reactor.random.randrange(len(keys)), 1
+            keys = [*keys[start:], *keys[:start]]
+        try:
+            while keys:
+                await self._delete(store, keys[:size])
+                keys, size = keys[size:], 2 * size
+        except ObjectStoreDenied:
+            self._refusing.add(folder)
+            raise
+        self._refusing.discard(folder)
+
+    async def _delete(self, store: ObjectStore, keys: Sequence[str]) -> None:
         self.counters.delete_requests += 1
         try:
             await Call[None](partial(store.delete, keys))

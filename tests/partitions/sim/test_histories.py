@@ -34,7 +34,7 @@ from raftlog.engine.network.refusals import PeerRefusal
 from raftlog.errors import Misconfigured
 from raftlog.messages import AppendReply
 from raftlog.testing.disk import PowerCut
-from raftlog.types import ReplicaId
+from raftlog.types import TERM_JUMP, ReplicaId
 from tests.partitions.sim.stories import assert_catches, wait, within
 from tests.soak import first
 
@@ -229,6 +229,9 @@ def test_a_mistyped_name_can_be_corrected_and_the_right_one_changes_nothing_late
     prepare(cluster, nodes=[3])
     start(cluster, 3)
     assert cluster.brokers[3].mesh.connected() == [1, 2]
+    # Its terms have jumped twice, so the running brokers had to register once more.
+    assert cluster.controller().broker.metadata.image.position.term > 2 * TERM_JUMP
+    assert len(hosts_named(cluster)) == 3 and all(b.broker.registered for b in cluster.running())
     cluster.brokers[3].kill()
     assert prepare(cluster, nodes=[3]).is_done
     assert prepare(cluster, "the next", nodes=[3]).properties.recovery.startswith("2.")

@@ -403,6 +403,25 @@ def test_an_idle_cluster_makes_few_requests_for_tokens_however_many_are_retained
     rig.run(rig.until(lambda: len(tokens(rig)) <= 2))
 
 
+@pytest.mark.parametrize("misuse", ["trim", "delete"])
+def test_retained_segments_are_not_all_deleted_again_at_each_retry(misuse, monkeypatch) -> None:
+    rig, sizes, delete = filled(), [], MemoryObjectStore.delete
+    retained = Fate(effect_us=None, error=ObjectStoreDenied("retention policy"))
+    rig.bucket.fate = lambda what, key, random: retained if what == "delete" else Fate()
+
+    def deleting(self, keys, done):
+        sizes.extend([len(keys)] * keys[0].startswith(rig.folder))
+        delete(self, keys, done)
+
+    rig.run(MISUSES[misuse](rig))
+    wait(rig, 2)
+    monkeypatch.setattr(MemoryObjectStore, "delete", deleting)
+    wait(rig, 2)
+    assert {*sizes} == {1} and len(rig.keys(".log")) > 1
+    rig.bucket.fail(None)
+    rig.run(rig.until(lambda: not rig.keys(".log")))
+
+
 def test_a_clone_does_not_list_again_the_tokens_that_it_has_seen() -> None:
     rig = filled()
     staging = Staging(rig)
