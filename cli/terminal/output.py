@@ -135,8 +135,17 @@ def emit_rows(output: str, rows: Sequence[Row], columns: Mapping[str, str]) -> N
     if output == "json":
         emit_json([dict(row) for row in rows])
         return
-    cells = [[_cell(row.get(key)) for key in columns] for row in rows]
-    _emit_table(list(columns.values()), cells)
+    if sys.stdout.isatty():
+        _emit_rich(list(columns.values()), _cells(rows, columns))
+    else:
+        echo(*table_lines(rows, columns))
+
+
+def table_lines(rows: Sequence[Row], columns: Mapping[str, str]) -> list[str]:
+    """Return the titles and the records as lines of aligned columns, which are never truncated."""
+    lines = [list(columns.values()), *_cells(rows, columns)]
+    widths = [max(map(len, column)) for column in zip(*lines, strict=True)]
+    return ["  ".join(map(str.ljust, line, widths)).rstrip() for line in lines]
 
 
 def emit_record(output: str, record: Row) -> None:
@@ -159,14 +168,8 @@ def _cell(value: Any) -> str:
     return printable(value)
 
 
-def _emit_table(titles: list[str], cells: list[list[str]]) -> None:
-    if sys.stdout.isatty():
-        _emit_rich(titles, cells)
-        return
-    widths = [max(map(len, column)) for column in zip(titles, *cells, strict=True)]
-    for line in [titles, *cells]:
-        padded = (cell.ljust(width) for cell, width in zip(line, widths, strict=True))
-        echo("  ".join(padded).rstrip())
+def _cells(rows: Sequence[Row], columns: Mapping[str, str]) -> list[list[str]]:
+    return [[_cell(row.get(key)) for key in columns] for row in rows]
 
 
 def _emit_rich(titles: list[str], cells: list[list[str]]) -> None:

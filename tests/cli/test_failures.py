@@ -59,6 +59,7 @@ NAMED = {
     "user delete": "alice",
     "user passwd": "alice --generate",
     "log dirs": "--topic t",
+    "client list": "--topic t",
     "cluster voters add": "9",
     "cluster voters remove": "9",
     "cluster operations cancel": "9",

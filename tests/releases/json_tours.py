@@ -150,8 +150,8 @@ def one_broker(tour: Tour) -> None:
             bench --num-records 100 --warmup-records 0 --partitions 1 --replication-factor 1;
             await meta user add root
         """)
-        if tour.code == ROOT:  # 0.4.0 lacks this command.
-            tour.run("cluster upgrade; await cluster take-over --dry-run")
+        if tour.code == ROOT:  # Earlier releases lack these commands.
+            tour.run("client list; cluster upgrade; await cluster take-over --dry-run")
     tour.run("meta user reset-root -d {here}/broker")
 
 
