@@ -23,6 +23,7 @@ NAVIGATION: Final = {
     "Data": {
         "/topics": "Topics",
         "/groups": "Groups",
+        "/clients": "Clients",
         "/schemas": "Schemas",
         "/queues": "Queues",
         "/transactions": "Transactions",

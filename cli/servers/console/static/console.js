@@ -42,6 +42,19 @@
     });
   }
 
+  // --- tables: a narrow screen shows each cell beside its column's title
+
+  function label(root) {
+    for (const table of root.querySelectorAll(".card:not(.records) > .scroll > table")) {
+      const titles = [...table.tHead.rows[0].cells].map((cell) => (one(".unseen", cell) ? "" : cell.textContent));
+      table.classList.add("labelled");
+      for (const cell of table.querySelectorAll("tbody > tr > *")) cell.dataset.label = cell.colSpan > 1 ? "" : titles[cell.cellIndex];
+    }
+  }
+
+  label(document);
+  document.addEventListener("fetched", ({ detail }) => label(detail));
+
   // --- updates
 
   const keyOf = (node) => (node.nodeType === Node.ELEMENT_NODE && (node.id || node.dataset.key)) || "";
@@ -110,7 +123,7 @@
       });
       const page = new DOMParser().parseFromString(await response.text(), "text/html");
       if (turn !== asked) return;
-      localize(page);
+      document.dispatchEvent(new CustomEvent("fetched", { detail: page }));
       if (response.status === 401 || (status === "503" && response.status !== 503)) {
         return location.reload();
       }

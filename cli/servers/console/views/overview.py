@@ -15,6 +15,7 @@ from cli.servers.console.visit import Visit
 from metadata.cluster.acls import AclOperation
 from partitions.client import Address, Client
 from partitions.tools.admin import log_dirs
+from partitions.tools.words import sentence
 
 routes = ConsoleRoutes()
 DISKS_S: Final = 10.0
@@ -85,11 +86,21 @@ def brokers(health: Health) -> list[dict[str, Any]]:
             "up": row is not None and not row["reason"] and node in health.addresses,
             "controller": row is not None and row["controller"],
             "voter": node in voters if voters else None,
+            "warnings": _warnings(health, node),
             **{name: row and row.get(name) for name in ("draining", "leads", "replicas")},
         }
         for node in sorted(rows or health.addresses)
         for row in [rows.get(node)]
     ]
+
+
+def _warnings(health: Health, node: int) -> list[str]:
+    """Return the problems that a broker reports, the most severe first."""
+    view = next((each for each in health.views if each.node == node), None)
+    if view is None:
+        return []
+    found = [*view.outages, *view.degradations, view.tiering_problem, *view.faults, *view.warnings]
+    return [sentence(text) for text in found if text]
 
 
 async def _disks(client: Client, up: dict[int, Address]) -> dict[int, dict[str, Any]]:

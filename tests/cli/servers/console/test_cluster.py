@@ -8,7 +8,8 @@ import trio
 from cli.servers.console.cache import FRESH_S
 from cli.servers.console.metrics import WATCHED_S
 from metadata.cluster.acls import AclOperation, AclResourceType
-from partitions.client import TopicPartition, offsets, topics
+from partitions.client import TopicPartition, configs, offsets, topics
+from partitions.client.configs import ConfigOwnerType
 from tests.cli.servers.console.kit import allow, produce
 
 
@@ -54,6 +55,19 @@ async def test_brokers_fail_and_come_back(console) -> None:
     assert (await console.get("/status?format=json", cached=True)).json()["status"][
         "verdict"
     ] == "ok"
+
+
+async def test_a_broker_with_a_full_disk_is_not_shown_as_just_up(console) -> None:
+    owner = ConfigOwnerType.BROKER
+    await configs.alter(console.client, owner, {"2": {"log.dirs.free.bytes.min": str(1 << 60)}})
+    await console.wait(15)
+    one, two, three = (await console.data("/"))["brokers"]
+    assert one["warnings"] == three["warnings"] == []
+    assert two["warnings"][0].startswith("Broker 2: its disk is nearly full")
+    page = (await console.get("/")).text
+    assert page.count(">Up<") == 2 and ">Up, 1 warning<" in page
+    assert '<p class="notice">Broker 2: its disk' in page
+    assert '<p class="notice">Broker 2: its disk' in (await console.get("/brokers/2")).text
 
 
 async def test_a_broker_that_hangs_costs_one_wait(console) -> None:

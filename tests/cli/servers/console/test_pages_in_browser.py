@@ -171,12 +171,36 @@ def test_markup_in_every_field_is_text_and_fits_a_narrow_screen(dev, browser, cl
     for path in [
         *(url(listed, q=MARKUP), f"{listed}/0/0", f"{listed}/0/1", "/groups", group),
         *(f"{group}/members", f"{group}/reset", "/transactions", "/queues/tasks", "/users"),
-        *("/quotas", url("/topics/{}", MARKUP)),
+        *("/quotas", url("/topics/{}", MARKUP), url("/clients", q="evil")),
     ]:
         browser.open(dev.url + path)
         browser.wait_for("<img src=x id=evil>", "main")
         assert browser.script("return [typeof evil, document.images.length]") == ["undefined", 1]
         assert browser.script("return document.documentElement.scrollWidth <= innerWidth"), path
+
+
+OFF_SCREEN = """
+return [...document.querySelectorAll('tbody > tr > *')]
+    .filter(cell => cell.getBoundingClientRect().right > innerWidth).map(cell => cell.innerText);
+"""
+
+
+def test_no_column_is_off_the_screen_of_a_phone(dev, browser, client):
+    name = "payments.authorizations.europe-west.settled-with-the-acquirer.v2"
+    run(topics.create(client, name, 1, 3))
+    run(write(client, name, b"one"))
+    run(join(client, "settlers", {name: [0]}))
+    browser.look(width=360)
+    for path, column in [
+        *[("/", "Disk"), ("/topics", "Size"), (f"/topics/{name}", "Size"), ("/brokers/1", "Size")],
+        *[("/groups", "Lag"), ("/groups/settlers", "Lag"), ("/clients", "In/s")],
+    ]:
+        browser.open(dev.url + path)
+        cell = f'td[data-label="{column}"]'
+        browser.until(lambda cell=cell: browser.text(cell), f"{column} in {path}")
+        assert browser.script(OFF_SCREEN) == [], path
+    browser.script("document.querySelector('tbody').replaceChildren()")
+    browser.until(lambda: browser.text(cell), "labels in the rows of an update")
 
 
 def test_the_brokers_store_is_found_and_asks_for_its_secret(browser, tmp_path):
