@@ -28,6 +28,8 @@ class HealthCause(Enum):
     TOO_FEW_REPLICAS = "too_few_replicas"
     IDLE_DELAY = "delay_without_waiting_room"
     DUPLICATE_NODE = "duplicate_node_id"
+    BROKER_SLOW = "broker_slow"
+    BROKEN_LINK = "broken_link"
     DISK = "disk_hangs"
     DISK_BEHIND = "disk_behind"
     DELAY_TOPIC_KEEPS = "waiting_room_keeps_records"

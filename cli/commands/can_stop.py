@@ -32,7 +32,8 @@ def can_stop(
     It names the partitions that would lose their majority or fall below min.insync.replicas, with
     one line for each reason; --output json lists them all. The metadata quorum appears as
     __cluster_metadata, and the brokers' key-value store as __store. A replica counts only if it has
-    caught up. Exits with 0 if nothing needs the broker, and otherwise with 1.
+    caught up, and is connected to the others that stay. Exits with 0 if nothing needs the broker,
+    and otherwise with 1.
 
     The check reserves nothing, so stop only one broker at a time.
     """
@@ -51,7 +52,7 @@ def can_stop(
     else:
         echo(f"broker {broker} can be stopped: all its partitions and quorums keep their majority")
     if needing:
-        advice = "start the brokers that are down, and let the replicas catch up (--wait)"
+        advice = "--wait waits until the reasons above are gone; see also `quorate cluster health`"
         if lasting and not ignore_unreplicated:
             advice = (
                 "those with too few replicas always need it; --ignore-unreplicated accepts that"

@@ -62,7 +62,9 @@ _AT: Final = "{{ $labels.instance }}{{ with $labels.broker }} (broker {{ . }}){{
 _JOB: Final = "{{ $labels.job }}"
 _SOON_S: Final = int(EXPIRES_SOON.total_seconds())
 _LAG: Final = 'max by (job, group) (quorate_group_lag_records{group!=""})'
-_WITH_OWN_ALERT: Final = f"{OUTAGES}|certificate_expires|disk_full|waiting_room_keeps_records"
+_WITH_OWN_ALERT: Final = (
+    f"{OUTAGES}|broker_slow|certificate_expires|disk_full|waiting_room_keeps_records"
+)
 _PLACE: Final = "job, group, topic, partition"
 
 BROKERS: Final = (
@@ -107,6 +109,14 @@ BROKERS: Final = (
         "1m",
         f"{_AT} has restarted {{{{ $value }}}} times in half an hour.",
         "a-broker-has-ended",
+    ),
+    Alert(
+        "QuorateBrokerSlow",
+        WARNING,
+        'quorate_health_warnings{cause="broker_slow"} > 0',
+        "2m",
+        f"{_AT} stands still for a quarter of the time or more.",
+        "a-broker-is-slow",
     ),
     Alert(
         "QuorateNoController",

@@ -54,6 +54,7 @@ from partitions.internal_topics import INTERNAL_TOPICS
 from partitions.ops import outages
 from partitions.ops.health import CertificateExpiry
 from partitions.ops.high_watermarks import HighWatermarks
+from partitions.ops.slow_broker import SlowBroker
 from partitions.ops.warnings import (
     of_addresses,
     of_certificates,
@@ -62,12 +63,14 @@ from partitions.ops.warnings import (
     of_delay_topics,
     of_disk,
     of_idle_delays,
+    of_links,
     of_moves,
     of_refusals,
     of_share_groups,
     of_space,
     of_two_replicas,
 )
+from partitions.replicas.broken_links import LinkWatch
 from partitions.replicas.compaction import Compactor
 from partitions.replicas.disk_reports import own_disk, serve_disk_reports
 from partitions.replicas.draining import Draining
@@ -84,6 +87,7 @@ from raftlog.boundary import PeriodicTask
 from raftlog.disk.forced_recovery import lowest_term
 from raftlog.disk.properties import Properties
 from raftlog.engine import Engine, Transport, open_groups
+from raftlog.engine.network.dialing import DialFailure
 from raftlog.engine.network.identities import Identities
 from raftlog.engine.wal_sync import INLINE_BELOW_US
 from raftlog.errors import CorruptLog, DiskFailed, OfflineCause, cause_of
@@ -108,6 +112,9 @@ class Peers(Transport, Protocol):
 
     def refuses(self, node: int) -> bool:
         """Does the node's machine refuse connections to its peer listener?"""
+
+    def dial_failure(self, node: int) -> DialFailure | None:
+        """Return why the last attempt to dial the node failed, unless it has connected since."""
 
 
 class Fail(Protocol):
@@ -288,6 +295,14 @@ class Broker:
         self.certificates: Callable[[], list[CertificateExpiry]] = list
         """The process that runs the broker sets this to a function that returns when the
         certificates of the broker's TLS ports expire."""
+        self.slowness = SlowBroker(reactor, me.node)
+        self._links = LinkWatch(
+            engine=engine,
+            rpc=rpc,
+            brokers=lambda: image().brokers,
+            dial_failure=host.transport.dial_failure,
+            refuses=host.transport.refuses,
+        )
         self._recover(fs, properties, recovered)
 
     def _make_services(self, budget_bytes: int) -> BrokerServices:
@@ -375,6 +390,7 @@ class Broker:
         self._apply_quotas(self.metadata.image)
         self.manager.start_timers()
         self._isr.start()
+        self._links.start()
         self.watchdog.start()
         self._check_stranded_later()
 
@@ -442,6 +458,8 @@ class Broker:
         return [
             *self._outages(),
             *of_refusals(self.identities.refusals()),
+            *self.slowness.warnings(),
+            *of_links(node, self._links.broken()),
             *of_disk(
                 node, hangs=self.slow_disk.hangs, is_behind=self.engine.write_back.is_held_back
             ),

@@ -584,8 +584,8 @@ CONSENSUS = Section(
             _H,
             (),
             "Pauses in which the event loop did not poll for input, because it was busy, waited "
-            "for the disk, or got no CPU. They are counted from when the broker began to serve "
-            "clients, and only from 1 ms up.",
+            "for the disk, got no CPU, or was frozen. They are counted from when the broker began "
+            "to serve clients, and only from 1 ms up.",
         ),
         Metric(
             "quorate_event_loop_pause_max_seconds",

@@ -76,6 +76,13 @@ def of_addresses(node: int, former: Mapping[int, str]) -> Iterator[HealthWarning
         )
 
 
+def of_links(node: int, errors: Mapping[int, str]) -> Iterator[HealthWarning]:
+    """Warn about the peers that broker `node` cannot connect to, each given with the last error."""
+    for peer, error in sorted(errors.items()):
+        text = f"broker {node} cannot connect to broker {peer} ({error})"
+        yield HealthWarning(HealthCause.BROKEN_LINK, text)
+
+
 def of_disk(node: int, *, hangs: bool, is_behind: bool) -> Iterator[HealthWarning]:
     """Warn about a disk whose syncs hang, or do not keep up with the writes."""
     if hangs:

@@ -22,7 +22,7 @@ from partitions.replicas.broken_links import BrokenLink, among, count_connected
 from partitions.replicas.expected import expected_replicas
 from partitions.replicas.min_insync import reachable_minimum
 from partitions.replicas.reliability import find_flaw, status_flaw
-from raftlog.cbor_schema import ANYTHING, Int, Items, tuple_of
+from raftlog.cbor_schema import Int, Items, tuple_of
 from raftlog.engine import Engine, Group
 from raftlog.engine.reachability import WELL
 from raftlog.types import METADATA_GROUP, ReplicaId, Role
@@ -76,14 +76,15 @@ class StopRisk(NamedTuple):
     """These brokers have other replicas of the partition, and are shutting down."""
     not_storing: tuple[int, ...] = ()
     """These brokers have other replicas of the partition, and their disks are full or hang."""
+    cut_off: tuple[int, ...] = ()
+    """These brokers run, but do not count because of the broken `links`."""
     links: tuple[BrokenLink, ...] = ()
-    """These pairs of brokers run, but are not connected to each other."""
 
     @property
     def brokers(self) -> list[int]:
         """The ids of all brokers that have to recover or catch up before the stop is safe."""
         unwell = {*self.down, *self.behind, *self.stopping, *self.leaving, *self.not_storing}
-        return sorted(unwell.union(*[(link.low, link.high) for link in self.links]))
+        return sorted(unwell.union(self.cut_off))
 
     @property
     def reason(self) -> str:
@@ -130,7 +131,6 @@ class Redundancy:
         self._image = image
         self._min_insync = min_insync
         rpc.serve(OPERATION, _NODES, self._serve)
-        rpc.serve(broken_links.OPERATION, ANYTHING, self._serve_links)
 
     def lagging(self) -> list[Lag]:
         """Return the Raft groups led here that have replicas which are not in sync. During a
@@ -198,9 +198,6 @@ class Redundancy:
             else:
                 safe.append(group.id)
         on_answer(RpcAnswer([safe, waiting, too_few]))
-
-    def _serve_links(self, sender: ReplicaId, arguments: object, on_answer: OnAnswer) -> None:
-        on_answer(RpcAnswer(broken_links.heard_peers(self._engine.reachability)))
 
     def _missed(self, group: Group, minimum: int, nodes: Collection[int]) -> list[int] | None:
         """Return the brokers that have to catch up or recover before the Raft group stays writable
@@ -277,8 +274,9 @@ class Redundancy:
             for group in too_few:
                 voters = self._voters(image, group)
                 found[group] = _why_too_few(voters, minimum(group), nodes, machine), []
+        leaders = {g: n for n, a in answers.items() if a.error is None for g, _ in a.value[1]}
         risks = {
-            group: self._explained(StopRisk(*name, cause), missed, up)
+            group: self._explained(StopRisk(*name, cause), missed, up, links, leaders.get(group))
             for group, (cause, missed) in found.items()
             if (name := _name(image, group))
         }
@@ -286,7 +284,8 @@ class Redundancy:
             # A cause that `--ignore-unreplicated` accepts must not hide this one.
             is_open = group not in risks or risks[group].cause is RiskCause.TOO_FEW_REPLICAS
             if is_open and (name := _name(image, group)):
-                risks[group] = StopRisk(*name, RiskCause.OTHERS_BEHIND, links=needed)
+                ends = tuple({node: None for link in needed for node in (link.low, link.high)})
+                risks[group] = StopRisk(*name, RiskCause.OTHERS_BEHIND, cut_off=ends, links=needed)
         listed = list(risks.values())
         if others := others_stopping(image, nodes):
             listed.append(
@@ -337,13 +336,30 @@ class Redundancy:
             return self._engine.groups[group].node.configuration.voters
         return ()
 
-    def _explained(self, risk: StopRisk, missed: list[int], up: Set[int]) -> StopRisk:
+    def _explained(
+        self,
+        risk: StopRisk,
+        missed: list[int],
+        up: Set[int],
+        links: list[BrokenLink],
+        leader: int | None,
+    ) -> StopRisk:
         """Return `risk` with the brokers `missed` sorted by why a Raft group cannot rely on them:
-        down, lagging, shutting down, or unable to write to disk. The group's leader only names
-        these brokers, but each has announced its own status to all others."""
+        down, cut off from this broker or from the group's `leader`, lagging, shutting down, or
+        unable to write to disk. The leader only names these brokers, but each has announced its own
+        status to all others."""
+        cut = {
+            node: link
+            for node in missed
+            for link in links
+            if {link.low, link.high} == {node, leader if node in up else self._engine.me.node}
+        }
+        missed = [node for node in missed if node not in cut]
         statuses = {node: self._engine.reachability.status(node) for node in missed if node in up}
         unwell = {node: status for node, status in statuses.items() if status != WELL}
         return risk._replace(
+            cut_off=tuple(cut),
+            links=tuple(cut.values()),
             down=tuple([node for node in missed if node not in up]),
             behind=tuple([node for node in statuses if node not in unwell]),
             leaving=tuple([node for node in unwell if unwell[node].is_stopping]),

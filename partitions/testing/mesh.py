@@ -14,7 +14,7 @@ from typing import Protocol
 from partitions.testing.world import PEER_PORT, SimWorld
 from raftlog.backoff import pause_after
 from raftlog.disk.known_peers import KnownPeers
-from raftlog.engine.network.dialing import dials
+from raftlog.engine.network.dialing import DialFailure, dials
 from raftlog.engine.network.handshake import (
     BULK,
     CONTROL,
@@ -152,6 +152,12 @@ class SimMesh:
         """Return whether the peer's machine is reachable, but no process listens on its peer
         port."""
         return self.answers(node) and not self._world.streams.is_listening(node, PEER_PORT)
+
+    def dial_failure(self, node: int) -> DialFailure | None:
+        """Return the error that an attempt to connect to the peer would get from the network."""
+        if not self.answers(node):
+            return DialFailure("Connection timed out")
+        return DialFailure("Connection refused") if self.refuses(node) else None
 
     # --- dialling and accepting
 

@@ -6,6 +6,7 @@ connection long after a network partition has healed.
 
 from __future__ import annotations
 
+import os
 import socket
 from errno import ECONNREFUSED, EINPROGRESS, ETIMEDOUT
 from typing import Any
@@ -89,6 +90,8 @@ class Connector:
         self._names: dict[tuple[str, int], _Name] = {}
         self.refused: set[tuple[str, int]] = set()
         """These hosts and ports refused the latest attempt to connect (ECONNREFUSED)."""
+        self.errors: dict[tuple[str, int], str] = {}
+        """The system's message for the latest failed attempt, by host and port."""
 
     def look_up(self, host: str, port: int) -> trio.Event:
         """Start the DNS lookup for the next `connect` unless one is pending, and return an event
@@ -123,6 +126,7 @@ class Connector:
                 sock = await _first_connection(found, patience)
             except OSError as error:  # also if there is no descriptor for the socket
                 refusals.append(error.errno == ECONNREFUSED)
+                self.errors[host, port] = os.strerror(error.errno) if error.errno else str(error)
             else:
                 self.refused.discard((host, port))
                 return sock

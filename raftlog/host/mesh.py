@@ -20,7 +20,7 @@ from raftlog import former_names, system
 from raftlog.addresses import join
 from raftlog.backoff import Backoff
 from raftlog.disk.known_peers import KnownPeers
-from raftlog.engine.network.dialing import dials
+from raftlog.engine.network.dialing import DialFailure, dials
 from raftlog.engine.network.handshake import (
     BULK,
     CONTROL,
@@ -226,6 +226,7 @@ class Mesh:
         self._breaks_since: dict[int, float] = {}
         """This maps a peer to the time since which every connection dialled to it has been closed.
         Failures are logged only after a grace period, because the peer may be restarting."""
+        self._dial_failures: dict[int, DialFailure] = {}
         self._not_refusing: set[int] = set()
         self._refuse_plain: set[int] = set()
         """A plaintext handshake with these nodes failed. If TLS is optional, the next attempt uses
@@ -307,6 +308,10 @@ class Mesh:
         """
         return node not in self._not_refusing
 
+    def dial_failure(self, node: int) -> DialFailure | None:
+        """Return why the last attempt to dial the peer failed, unless it has connected since."""
+        return self._dial_failures.get(node)
+
     # --- who to talk to
 
     def set_peers(self, addresses: dict[int, PeerAddress]) -> None:
@@ -327,6 +332,7 @@ class Mesh:
         self._dialling.pop(node, None)
         self._logged_reasons.pop(node, None)
         self._breaks_since.pop(node, None)
+        self._dial_failures.pop(node, None)
         scope = self._diallers.pop(node, None)
         if scope is not None:
             scope.cancel()
@@ -461,6 +467,8 @@ class Mesh:
         if sock is not None:
             return await self._exchange_hellos(sock, node, kind, join(*address), patience)
         reason = self._connector.unresolved(*address)
+        error = reason or f"{join(*address)}: {self._connector.errors.get(address, 'no address')}"
+        self._dial_failures[node] = DialFailure(error)
         if reason and self._logged_reasons.get(node) != reason:
             self._logged_reasons[node] = reason
             log.warning("waiting for the name of a peer", peer=node, reason=reason)
@@ -491,8 +499,13 @@ class Mesh:
                 self._refuse_plain.add(node)
             elif isinstance(error, trio.TooSlowError):
                 self._patience_with_accepted = min(2 * patience, PATIENCE_MAX)
+            reason = _reason(error, self._tls, limit_s)
+            if node is not None:
+                responds = isinstance(error, (PeerFault, ssl.SSLError))
+                responds &= not isinstance(error, ssl.SSLEOFError)
+                self._dial_failures[node] = DialFailure(f"{peer}: {reason}", responds)
             if not (isinstance(error, OSError) and self._may_be_restarting(node)):
-                self._log_refusal(node, peer, _reason(error, self._tls, limit_s))
+                self._log_refusal(node, peer, reason)
             return None
         if isinstance(theirs, Hello):
             self._breaks_since.pop(theirs.replica.node, None)
@@ -617,6 +630,7 @@ class Mesh:
         self.identities.accepted(theirs)
         if len(link.connections) == 2 and not link.up:
             link.up = True
+            self._dial_failures.pop(node, None)
             log.info("peer connected", peer=node)
             self.events.peer_connected(link.replica)
 

@@ -9,6 +9,15 @@ from raftlog.histogram import Histogram, HistogramCounts
 
 WINDOWS_US: Final = {"5s": 5_000_000, "1m": 60_000_000}
 _KEPT_US: Final = max(WINDOWS_US.values())
+LONG_US: Final = 500_000
+
+
+class LongPauses(NamedTuple):
+    """The part of the last minute that pauses of more than LONG_US have filled, and the CPU time
+    that the event loop used in it."""
+
+    total_us: int = 0
+    processor_us: int = 0
 
 
 class PauseStatistics(NamedTuple):
@@ -53,6 +62,7 @@ class Pauses:
     def __init__(self) -> None:
         self._all_us = Histogram()
         self._longest, self._processor = _Maxima(), _Maxima()
+        self._long: deque[tuple[int, int, int]] = deque(maxlen=_KEPT_US // LONG_US + 1)
 
     def add(self, end_us: int, length_us: int, processor_us: int = 0) -> None:
         """Record that the event loop did not poll for input for `length_us`, until `end_us`, and
@@ -60,6 +70,17 @@ class Pauses:
         self._all_us.add(length_us)
         self._longest.add(end_us, length_us)
         self._processor.add(end_us, processor_us)
+        if length_us > LONG_US:
+            self._long.append((end_us, length_us, processor_us))
+
+    def long(self, now_us: int) -> LongPauses:
+        """Sum up the long pauses of the minute that ends at `now_us`."""
+        total_us = processor_us = 0
+        for end_us, length_us, used_us in self._long:
+            within_us = max(0, min(length_us, end_us + _KEPT_US - now_us))
+            total_us += within_us
+            processor_us += used_us * within_us // length_us
+        return LongPauses(total_us, processor_us)
 
     def statistics(self, now_us: int) -> PauseStatistics:
         """Return a histogram of the times for which the event loop did not poll for input, and

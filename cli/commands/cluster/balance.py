@@ -10,7 +10,7 @@ from cli.commands.reassign import until_moved
 from cli.input.values import Seconds
 from cli.shared_options import Target, output_option, target_options
 from cli.terminal.output import echo, emit_json, emit_record, emit_rows
-from partitions.tools.errors import TimedOut
+from partitions.tools.errors import Failed, TimedOut
 
 if TYPE_CHECKING:
     from partitions.tools.admin.reassignments.balance import BalanceSummary, BrokerChange
@@ -18,6 +18,11 @@ if TYPE_CHECKING:
 
 @click.command(epilog="Example: quorate cluster balance --sample 10 --dry-run")
 @click.option("--dry-run", is_flag=True, help="Only show what would change.")
+@click.option(
+    "--leaders-only",
+    is_flag=True,
+    help="Return each leadership to its preferred broker at once, and move no replica.",
+)
 @click.option(
     "--sample",
     "sample_s",
@@ -36,7 +41,13 @@ if TYPE_CHECKING:
 @output_option
 @target_options
 def balance(
-    dry_run: bool, sample_s: float, batch: int, wait_s: float, output: str, target: Target
+    dry_run: bool,
+    leaders_only: bool,
+    sample_s: float,
+    batch: int,
+    wait_s: float,
+    output: str,
+    target: Target,
 ) -> None:
     """Move partitions so that the load is spread evenly over the brokers.
 
@@ -46,11 +57,17 @@ def balance(
     that are down, drained or full keep what they have, and no disk gets more than it has space for.
 
     Exits with 0 when everything has moved, and with 4 if some partitions have not moved after
-    --wait. In that case, run it again.
+    --wait. In that case, run it again. With --leaders-only, it exits with 1 if a preferred broker
+    cannot lead, for example because it is down, drained or behind.
     """
     from partitions.tools.admin.connecting import run
     from partitions.tools.admin.reassignments import balance as balancing
 
+    if leaders_only:
+        if sample_s:
+            raise click.UsageError("--leaders-only moves no replica, so it takes no --sample")
+        _restore_leaders(dry_run, output, target)
+        return
     plan = run(target, balancing.plan, sample_s)
     document = plan.document()
     if output != "json":
@@ -63,6 +80,24 @@ def balance(
             f"{len(plan.changes) - moved} of {len(plan.changes)} partitions have not moved after "
             f"{wait_s:g} s"
         )
+
+
+def _restore_leaders(dry_run: bool, output: str, target: Target) -> None:
+    from partitions.stop_risks import by_reason
+    from partitions.tools.admin.connecting import run
+    from partitions.tools.admin.reassignments import leaders
+
+    found = run(target, leaders.restore, dry_run=dry_run)
+    failures = [(each["topic"], each["partition"], each["reason"]) for each in found["failures"]]
+    if output == "json":
+        emit_json(found)
+    else:
+        rows = [{"id": b["id"], "leaders": _change(b, "leaders")} for b in found["brokers"]]
+        emit_rows("table", rows, {"id": "BROKER", "leaders": "LEADERS"})
+        if failures:
+            echo("", *by_reason(failures))
+    if failures:
+        raise Failed(f"partitions that their preferred broker does not lead: {len(failures)}")
 
 
 def _emit_plan(document: BalanceSummary, *, with_traffic: bool) -> None:

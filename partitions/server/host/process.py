@@ -384,12 +384,13 @@ def _sources(
     broker: Broker, counters: RequestCounters, front: Callable[[], ConnectionStatistics]
 ) -> Sources:
     watch = LoopWatch()
-    broker.when_ready(partial(_watch_loop, watch))
+    broker.when_ready(partial(_watch_loop, broker, watch))
     return sources_of(broker, counters, front, watch.statistics)
 
 
-def _watch_loop(watch: LoopWatch) -> None:
+def _watch_loop(broker: Broker, watch: LoopWatch) -> None:
     watch.start()
+    broker.slowness.start(watch.long_pauses)
     poller.current().wait_directly(watch)
 
 

@@ -24,6 +24,7 @@ from partitions.client import (
     health,
 )
 from partitions.errors import ErrorCode
+from partitions.health_causes import HealthCause
 from partitions.tools.admin import connecting, quorum, redundancy, store
 from partitions.tools.admin.cluster_description import Levels, brokers, levels, metadata
 from partitions.tools.admin.redundancy import LaggingGroup
@@ -33,6 +34,8 @@ from partitions.tools.target import step_s
 T = TypeVar("T")
 ASK_S = 3.0
 """Each broker gets this many seconds to respond, at the default `--timeout`."""
+PROBE_S = 1.0
+"""A broker that no other one lists gets less time, since it is probably down."""
 ROUNDS_MAX = 3
 """Brokers are discovered in at most this many rounds of queries. The first goes to the bootstrap
 addresses, and each later one to the new brokers that the previous responses list."""
@@ -93,9 +96,11 @@ class BrokerView:
     registered: Mapping[int, Address] = field(default_factory=dict)
     """This has the addresses of all registered brokers by id, including fenced ones.
 
-    It is requested only if a bootstrap address does not respond and belongs to no running broker,
-    in order to find out whose address that is. Otherwise it is empty.
+    It is requested only if a broker is missing, or a bootstrap address belongs to no running one,
+    in order to find out its address, or whose that is. Otherwise it is empty.
     """
+    cut_off: Mapping[int, Sequence[str]] = field(default_factory=dict)
+    """The brokers that nobody lists, but that run and report broken links, with those warnings."""
 
 
 Found = Mapping[Address, BrokerView | ClientError]
@@ -114,8 +119,10 @@ async def ask_brokers(
     """
     found: dict[Address, BrokerView | ClientError] = {}
 
-    async def ask(address: Address, work: connecting.Work[T]) -> T | ClientError | None:
-        limit_s = min(step_s(ASK_S, client.timeout_s), until_s - client.network.now_s())
+    async def ask(
+        address: Address, work: connecting.Work[T], usual_s: float = ASK_S
+    ) -> T | ClientError | None:
+        limit_s = min(step_s(usual_s, client.timeout_s), until_s - client.network.now_s())
         return await connecting.ask(client, address, limit_s, work) if limit_s > 0 else None
 
     wanted = list(client.routes.bootstrap if addresses is None else addresses)
@@ -130,11 +137,30 @@ async def ask_brokers(
         if not wanted:
             break
     answered = {at: view for at, view in found.items() if isinstance(view, BrokerView)}
-    if answered and found.keys() - answered.keys() - named.keys():
-        address, view = next(iter(answered.items()))
+    if not answered:
+        return found
+    address, view = next(iter(answered.items()))
+    holders = {node for t in view.topics for p in t.partitions for node in p.offline_replicas}
+    gone = holders.union(view.voters or ()).difference(*[v.brokers for v in answered.values()])
+    if gone or found.keys() - answered.keys() - named.keys():
         if isinstance(registered := await ask(address, brokers), dict):
-            found[address] = replace(view, registered=registered)
+            # The controller fences a broker that is cut off from its peers, like one that is down.
+            there = {n: at for n, at in registered.items() if n in gone and at not in found}
+            left = None if most is None else max(0, most - len(found))
+            asked = {n: ask(at, health.describe, PROBE_S) for n, at in [*there.items()][:left]}
+            said = await client.gather(asked)
+            cut_off = {n: texts for n in said if (texts := _broken_links(n, said[n]))}
+            found[address] = replace(view, registered=registered, cut_off=cut_off)
     return found
+
+
+def _broken_links(node: int, answer: object) -> list[str]:
+    if (
+        not isinstance(answer, wire.describe_health.DescribeHealthResponse)
+        or answer.node_id != node
+    ):
+        return []
+    return [each.message for each in answer.warnings if each.cause == HealthCause.BROKEN_LINK.value]
 
 
 def require_view(found: Found) -> None:

@@ -114,7 +114,8 @@ def summarize(found: Found) -> ClusterStatus:
     partitions += [(HIDDEN, p) for p in main.hidden]
     rows = [_row(node, brokers[node], found, main, partitions) for node in sorted(brokers)]
     gone = _gone(brokers, voters, partitions)
-    rows += [_absent(node, partitions) for node in gone]
+    cut_off = {n: texts for view in _all(found) for n, texts in view.cut_off.items()}
+    rows += [_absent(node, partitions, is_running=node in cut_off) for node in gone]
     rows += [_unknown(address) for address in _nobodys(found, brokers, gone)]
     leaderless = _leaderless(main, rows, partitions)
     for row in rows:
@@ -157,6 +158,7 @@ def summarize(found: Found) -> ClusterStatus:
         "warnings": [
             *(each["text"] for each in unchecked),
             *dict.fromkeys(text for view in views.values() for text in view.warnings),
+            *(text for texts in cut_off.values() for text in texts),
             *_crowded_racks(main, voters or (), partitions),
         ],
         "unchecked": unchecked,
@@ -371,12 +373,13 @@ def _gone(
     return sorted(holders.union(voters or ()) - set(brokers))
 
 
-def _absent(node: int, partitions: Partitions) -> BrokerStatus:
+def _absent(node: int, partitions: Partitions, *, is_running: bool) -> BrokerStatus:
     replicas = sum(node in p.replica_nodes for _, p in partitions)
+    down = "down" if replicas else "down, or never started"
     return {
         **_unknown(None),
         "id": node,
-        "reason": "down" if replicas else "down, or never started",
+        "reason": "running, but cut off from the other brokers" if is_running else down,
         "leads": sum(p.leader_id == node for _, p in partitions),
         "replicas": replicas,
     }

@@ -1,6 +1,17 @@
-"""Decides which of two nodes dials the other, so that they do not both open a connection."""
+"""Decides which of two nodes dials the other, so that they do not both open a connection, and
+describes a failed attempt."""
 
 from __future__ import annotations
+
+from typing import NamedTuple
+
+
+class DialFailure(NamedTuple):
+    """Why a node could not connect to a peer."""
+
+    error: str
+    responds: bool = False
+    """True if a process has responded there, and one side has rejected the handshake."""
 
 
 def dials(me: int, node: int, voters: frozenset[int]) -> bool:

@@ -84,6 +84,7 @@ FAULTS = {
     "CopyRefused": {"quorate_copy_refused_changes": "1"},
     "CopyIncomplete": {"quorate_copy_faults_total": "_x45 1"},
     "BrokerDown": {"quorate_brokers_fenced": "0x45 1"},
+    "BrokerSlow": {'quorate_health_warnings{cause="broker_slow"}': "0x45 1"},
     "BrokerNotReady": {"quorate_ready": "0"},
     "BrokerRestarting": {"process_start_time_seconds": "1x40 2 3 4"},
     "NoController": {"quorate_metadata_controller": "-1"},

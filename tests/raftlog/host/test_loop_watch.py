@@ -45,6 +45,17 @@ def test_a_wait_for_input_is_no_pause(monkeypatch):
     assert dict(watch.statistics().longest_us) == {"5s": 7_000, "1m": 7_000}
 
 
+def test_a_freeze_during_the_wait_for_input_is_a_pause(monkeypatch):
+    times_ms = iter([1, 1_301, 1_302, 1_410, 1_410, 2_000, 61_000, 62_000])
+    monkeypatch.setattr(loop_watch, "monotonic_ns", lambda: next(times_ms) * 1_000_000)
+    watch = LoopWatch()
+    for _ in range(2):
+        watch.before_io_wait(0.1)
+        watch.after_io_wait(0.1)
+    watch.before_io_wait(0.1)
+    assert [watch.long_pauses().total_us for _ in range(3)] == [1_201_000, 302_000, 0]
+
+
 def test_the_processor_time_of_a_pause_is_told_apart_from_its_length(monkeypatch):
     times_ms, used_ms = iter([0, 90, 100, 112, 200]), iter([2, 13])
     monkeypatch.setattr(loop_watch, "monotonic_ns", lambda: next(times_ms) * 1_000_000)

@@ -463,6 +463,19 @@ async def test_a_second_process_with_the_same_id_is_refused() -> None:
         assert one.events.down == []
 
 
+async def test_the_last_failure_to_dial_tells_a_rejection_from_a_closed_port() -> None:
+    one, two = Peer(hello(1), "other"), Peer(hello(2), "secret")
+    with socket.create_server(("127.0.0.1", 0)) as closed:
+        port = closed.getsockname()[1]
+    one.mesh.set_peers({2: PeerAddress("127.0.0.1", two.port), 3: PeerAddress("127.0.0.1", port)})
+    async with running(one, two):
+        await until(lambda: one.mesh.dial_failure(2) and one.mesh.dial_failure(3))
+        assert [one.mesh.dial_failure(node) for node in (2, 3)] == [
+            (f"127.0.0.1:{two.port}: the other side has a different secret", True),
+            (f"127.0.0.1:{port}: Connection refused", False),
+        ]
+
+
 async def test_only_who_knows_the_secret_can_call_a_directory_a_stale_copy() -> None:
     one, two = Peer(hello(1), "other"), Peer(hello(2), "secret", alternate="former")
     one.mesh.set_peers({2: PeerAddress("127.0.0.1", two.port)})

@@ -41,6 +41,14 @@ groups:
         annotations:
           summary: "{{ $labels.instance }}{{ with $labels.broker }} (broker {{ . }}){{ end }} has restarted {{ $value }} times in half an hour."
           runbook_url: "@RUNBOOK@#a-broker-has-ended"
+      - alert: "QuorateBrokerSlow"
+        expr: "quorate_health_warnings{job=\"@JOB@\", cause=\"broker_slow\"} > 0"
+        for: "2m"
+        labels:
+          severity: "warning"
+        annotations:
+          summary: "{{ $labels.instance }}{{ with $labels.broker }} (broker {{ . }}){{ end }} stands still for a quarter of the time or more."
+          runbook_url: "@RUNBOOK@#a-broker-is-slow"
       - alert: "QuorateNoController"
         expr: "max by (job) (quorate_metadata_controller{job=\"@JOB@\"}) < 0"
         for: "1m"
@@ -138,7 +146,7 @@ groups:
           summary: "Clients of {{ $labels.job }} fail: {{ $labels.cause }}. `quorate cluster health` says where."
           runbook_url: "@RUNBOOK@#warnings"
       - alert: "QuorateHealthWarning"
-        expr: "sum by (job, cause) (quorate_health_warnings{job=\"@JOB@\", cause!~\"writes_refused|no_group_coordinator|shared_address|certificate_expires|disk_full|waiting_room_keeps_records\"}) > 0"
+        expr: "sum by (job, cause) (quorate_health_warnings{job=\"@JOB@\", cause!~\"writes_refused|no_group_coordinator|shared_address|broker_slow|certificate_expires|disk_full|waiting_room_keeps_records\"}) > 0"
         for: "15m"
         labels:
           severity: "warning"

@@ -205,13 +205,16 @@ async def wait(
         await client.network.sleep(LOOK_S)
 
 
-async def elect_preferred(client: Client) -> None:
-    """Move leaderships to the preferred replicas, where these can lead now."""
+async def elect_preferred(client: Client) -> wire.elect_leaders.ElectLeadersResponse:
+    """Move leaderships to the preferred replicas, where these can lead now. The response has the
+    result of each partition that needed it."""
     request = wire.elect_leaders.ElectLeadersRequest(
         election_type=0, topic_partitions=None, timeout=client.broker_timeout_ms
     )
-    if code := (await client.send(CONTROLLER, request)).error_code:
-        raise ClientError.of(code, "the leaders were not changed")
+    answer = await client.send(CONTROLLER, request)
+    if answer.error_code:
+        raise ClientError.of(answer.error_code, "the leaders were not changed")
+    return answer
 
 
 async def adding(

@@ -331,3 +331,4 @@ def test_a_full_disk_is_named_as_the_reason_not_to_stop(quorate, simulated):
     simulated.run(until(simulated, lambda: False, 2 * SECOND_US))
     result = quorate("broker", "can-stop", "2")
     assert (result.code, result.out) == (1, "the disk of broker 3 is full or hangs: t-0\n")
+    assert "start" not in result.err

@@ -1,0 +1,63 @@
+"""Warns about a broker whose event loop often stands still.
+
+Its own latencies do not show that: a request is timed from when the loop has read it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from typing import Final
+
+import structlog
+
+from partitions.health_causes import HealthCause, HealthWarning
+from raftlog.boundary import PeriodicTask
+from raftlog.metrics.pauses import LONG_US, LongPauses
+from raftlog.seams import Reactor
+
+log = structlog.get_logger()
+
+SLOW_US: Final = 15_000_000
+"""A broker is slow while long pauses fill this much of the last minute."""
+LOOK_US: Final = 5_000_000
+
+
+class SlowBroker:
+    """Reports to health and to the log that this broker is slow."""
+
+    def __init__(self, reactor: Reactor, node: int) -> None:
+        self._node = node
+        self._pauses: Callable[[], LongPauses] = LongPauses
+        self._was_slow = False
+        self._task = PeriodicTask(reactor, "slow broker", self._look)
+
+    def start(self, pauses: Callable[[], LongPauses]) -> None:
+        """Begin to watch `pauses()`, the long pauses of the last minute."""
+        self._pauses = pauses
+        self._task.after(LOOK_US)
+
+    def warnings(self) -> Iterator[HealthWarning]:
+        """Yield a warning if the broker is slow."""
+        pauses = self._pauses()
+        if pauses.total_us >= SLOW_US:
+            yield HealthWarning(HealthCause.BROKER_SLOW, f"broker {self._node} is {_slow(pauses)}")
+
+    def _look(self) -> None:
+        self._task.after(LOOK_US)
+        pauses = self._pauses()
+        is_slow = pauses.total_us >= SLOW_US
+        if is_slow and not self._was_slow:
+            log.warning("broker slow", reason=f"it is {_slow(pauses)}")
+        elif self._was_slow and not is_slow:
+            log.info("broker no longer slow")
+        self._was_slow = is_slow
+
+
+def _slow(pauses: LongPauses) -> str:
+    cause = "it was computing, so move partitions away, or set quotas"
+    if 2 * pauses.processor_us < pauses.total_us:
+        cause = "it was not running, so check CPU limits, swap, the disk and the machine's load"
+    return (
+        f"slow: pauses of over {LONG_US / 1e6:g} s filled {pauses.total_us // 1_000_000} s of the "
+        f"last minute; {cause}"
+    )
