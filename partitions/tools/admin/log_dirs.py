@@ -6,7 +6,6 @@ from collections import Counter, defaultdict
 from collections.abc import Container, Iterable
 from typing import TypedDict
 
-from metadata.settings.internal_topics import is_internal
 from partitions import wire
 from partitions.client import Client, ClientError, by_topic
 from partitions.errors import ErrorCode
@@ -178,7 +177,7 @@ def row(
         if not wanted or topic.name in wanted
         for part in topic.partitions
     ]
-    partitions.sort(key=lambda each: is_internal(each["topic"]))
+    partitions.sort(key=lambda each: each["topic"].startswith("__"))
     return {
         "id": node,
         "address": str(address),
