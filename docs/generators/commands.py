@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import copy
 from collections.abc import Iterator
 
 import click
@@ -10,10 +11,22 @@ from cli.exits import ExitCode
 from cli.main import COMMANDS, cli
 
 WIDTH = 100
+_CLIENT = ("--bootstrap", "--timeout", "--profile", "--client-config", "--client-setting")
+_SHARED = {
+    "Cluster options": ("topic list", _CLIENT),
+    "Registry options": ("schema list", ("--schema-registry", *_CLIENT)),
+    "Store options": (
+        "meta get",
+        ("--address", "--timeout", "--profile", "--user", "--cacert", "--cert", "--key"),
+    ),
+    "Output option": ("topic list", ("--output",)),
+}
+"""Options that are printed once, by their heading: a command that has them, and their flags."""
 _HEAD = """# The command line
 
 Generated from the commands by `python -m docs.generators.commands > docs/reference/cli.md`;
-a test keeps it current. `quorate COMMAND --help` shows the same texts.
+a test keeps it current. `quorate COMMAND --help` shows the same texts, and spells out the
+[shared options](#shared-options).
 
 Every command that prints results supports `--output json`; stdout is JSON or empty then, and errors
 are on stderr. [Connecting](../use/connecting.md) says which cluster a command uses. `quorate
@@ -84,16 +97,17 @@ _BROKEN_PROMISE = (
 )
 
 
+_Help = tuple[str, str]
+"""An option's flags and its description."""
+
+
 def reference() -> str:
-    """The page: exit codes, then the help of every command."""
-    parts = [_HEAD, *_exit_codes()]
+    """The page: exit codes, shared options, then the help of every command."""
+    shared = {title: _help_of(*source) for title, source in _SHARED.items()}
+    parts = [_HEAD, *_exit_codes(), *_shared_options(shared)]
     for name, entry in COMMANDS.items():
-        command = cli.get_command(click.Context(cli), name)
-        assert command is not None
         parts.append(f"## quorate {name}\n\n{entry.summary}\n")
-        parts += _sections(
-            (name,), command, click.Context(cli, info_name="quorate", **cli.context_settings)
-        )
+        parts += _sections((name,), shared)
     return "\n".join(parts)
 
 
@@ -104,20 +118,69 @@ def _exit_codes() -> Iterator[str]:
     yield f"| 70 | {_BROKEN_PROMISE} |\n"
 
 
-def _sections(path: tuple[str, ...], command: click.Command, above: click.Context) -> Iterator[str]:
+def _shared_options(shared: dict[str, list[_Help]]) -> Iterator[str]:
+    yield "## Shared options\n"
+    yield "Every command has `-h, --help`. Below its help, it names which of these it also takes.\n"
+    for title, options in shared.items():
+        formatter = click.HelpFormatter(width=WIDTH)
+        with formatter.indentation():
+            formatter.write_dl(options)
+        yield f"### {title}\n\n{_fenced(formatter.getvalue())}"
+
+
+def _sections(path: tuple[str, ...], shared: dict[str, list[_Help]]) -> Iterator[str]:
     """A command's help, then those of the commands in it."""
-    context = click.Context(command, info_name=path[-1], parent=above)
-    # Not the terminal's width, nor what this machine's environment sets.
-    context.terminal_width = context.max_content_width = WIDTH
+    context = _context(path)
+    command = context.command
     if len(path) > 1:
         yield f"### quorate {' '.join(path)}\n"
-    lines = (line.rstrip() for line in command.get_help(context).splitlines())
-    yield "```text\n" + "\n".join(lines) + "\n```\n"
+    # A command that lacks one option of a set, or describes it differently, prints them all.
+    records = [param.get_help_record(context) for param in command.params]
+    taken = [title for title, options in shared.items() if set(options) <= set(records)]
+    left_out = {option for title in taken for option in shared[title]}
+    short = copy.copy(command)
+    short.params = [
+        param
+        for param, record in zip(command.params, records, strict=True)
+        if record not in left_out
+    ]
+    short.add_help_option = False
+    yield _fenced(short.get_help(context))
+    if taken:
+        links = (f"[{title.lower()}](#{title.lower().replace(' ', '-')})" for title in taken)
+        yield f"Also: {', '.join(links)}.\n"
     if isinstance(command, click.Group):
         for name in command.list_commands(context):
             inner = command.get_command(context, name)
             if inner is not None and not inner.hidden:
-                yield from _sections((*path, name), inner, context)
+                yield from _sections((*path, name), shared)
+
+
+def _help_of(command: str, flags: tuple[str, ...]) -> list[_Help]:
+    context = _context(tuple(command.split()))
+    by_flag = {
+        flag: record
+        for param in context.command.params
+        if (record := param.get_help_record(context))
+        for flag in param.opts
+    }
+    return [by_flag[flag] for flag in flags]
+
+
+def _context(path: tuple[str, ...]) -> click.Context:
+    context = click.Context(cli, info_name="quorate", **cli.context_settings)
+    for name in path:
+        assert isinstance(context.command, click.Group)
+        command = context.command.get_command(context, name)
+        assert command is not None
+        context = click.Context(command, info_name=name, parent=context)
+    # Not the terminal's width, nor what this machine's environment sets.
+    context.terminal_width = context.max_content_width = WIDTH
+    return context
+
+
+def _fenced(text: str) -> str:
+    return "```text\n" + "\n".join(line.rstrip() for line in text.splitlines()) + "\n```\n"
 
 
 if __name__ == "__main__":

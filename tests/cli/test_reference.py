@@ -27,3 +27,14 @@ def test_brokers_start_where_variables_for_commands_are_set() -> None:
     named = set(re.findall(r"\[env:\s+(QUORATE_\w+)\]", PAGE.read_text(encoding="utf-8")))
     assert "QUORATE_CLIENT_CONFIG" in named
     assert named <= set(COMMAND_LINE_VARIABLES)
+
+
+def test_shared_options_are_printed_once_and_named_by_the_commands_that_take_them() -> None:
+    page = PAGE.read_text(encoding="utf-8")
+    assert page.count("  --cacert FILE") == 1
+    sections = dict(re.findall(r"^### quorate (.+)\n((?:(?!#).*\n)*)", page, re.MULTILINE))
+    assert "--regex" in sections["topic list"]
+    assert "--client-config" not in sections["topic list"]
+    assert "(#cluster-options)" in sections["topic list"]
+    assert "(#store-options)" in sections["meta get"]
+    assert "(#cluster-options)" not in sections["meta get"] + sections["log dump"]
