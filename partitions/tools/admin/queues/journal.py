@@ -165,14 +165,14 @@ class ReplayJournal:
         for page in sorted(former_pages.difference(unsent.pages)):
             await self.clear(partition, page)
 
-    async def clear(self, partition: TopicPartition, page: str = "") -> None:
+    async def clear(self, partition: TopicPartition, page: str = "", offset: int = -1) -> None:
         """Erase the stored record of which dead letters of `partition` were sent back, by
-        committing the offset -1 with empty metadata. With `page`, erase only the separately stored
-        part of that name.
+        committing `offset` with empty metadata. With `page`, erase only the separately stored part
+        of that name.
 
         Brokers let a consumer group expire once all its offsets are erased in this way.
         """
-        await self._commit(partition, -1, "", page)
+        await self._commit(partition, offset, "", page)
 
     async def _commit(
         self, partition: TopicPartition, offset: int, text: str, page: str = ""
