@@ -43,6 +43,30 @@ def test_a_backup_that_may_see_no_topic_fails(
         assert json.loads(result.err.splitlines()[-1])["error_kind"] == "denied"
 
 
+def save(site, folder):
+    for key, data in site.bucket.objects.items():
+        (path := folder / key).parent.mkdir(parents=True, exist_ok=True)
+        path.write_bytes(data)
+
+
+@pytest.mark.parametrize("is_damaged", [False, True])
+def test_verify_advises_pruning_only_for_damage(is_damaged, quorate, tmp_path):
+    site = Site()
+    site.run(site.topic("t"))
+    site.run(site.write("t", b"saved"))
+    site.run(site.backup())
+    site.run(site.write("t", b"missed", b"saved"))
+    site.run(site.old.delete_records("t", 0, 2))
+    site.run(site.backup())
+    if is_damaged:
+        del site.bucket.objects[site.keys("records")[0]]
+    save(site, tmp_path)
+    result = quorate("backup", "verify", str(tmp_path), "-o", "json")
+    assert result.code == ExitCode.FAILED and "deleted offset 1" in result.err
+    assert len(json.loads(result.out)["faults"]) == 1 + is_damaged
+    assert ("prune" in result.err) == is_damaged != ("no object is damaged" in result.err)
+
+
 def test_a_topic_that_was_left_out_is_not_listed_as_deleted(quorate, tmp_path):
     site = Site()
     for name in ("gone", "named", "unnamed"):
@@ -50,9 +74,7 @@ def test_a_topic_that_was_left_out_is_not_listed_as_deleted(quorate, tmp_path):
     site.run(site.backup())
     site.run(site.old.delete_topic("gone"))
     site.run(site.backup(topics=["named"]))
-    for key, data in site.bucket.objects.items():
-        (path := tmp_path / key).parent.mkdir(parents=True, exist_ok=True)
-        path.write_bytes(data)
+    save(site, tmp_path)
     lines = quorate("backup", "list", str(tmp_path), "--topics").out.splitlines()[1:]
     assert [line.split()[4:-1] for line in lines] == [["yes"], ["no"], ["left", "out"]]
 

@@ -85,6 +85,7 @@ def verify(location: BackupLocation, passphrase: str | None, rate: int | None, o
     """
     from cli.copying import backups, running
     from partitions.copy.backup.encryption import WRONG_PASSPHRASE
+    from partitions.copy.model import CopyFaultKind
 
     found = running.run(partial(backups.verify, location, passphrase, rate))
     problems = [*[each["message"] for each in found["faults"]], *found["damage"]]
@@ -93,19 +94,25 @@ def verify(location: BackupLocation, passphrase: str | None, rate: int | None, o
     emit_record(output, found if output == "json" else shown | {"problems": len(problems)})
     for text in (*found["notices"], *problems):
         note(f"quorate: {text}")
-    if problems == [WRONG_PASSPHRASE]:
-        raise Failed("nothing is damaged, but the credentials cannot be read with this passphrase")
-    if problems and problems == found["differences"]:
-        raise Failed(
-            "nothing is damaged, but the newest recovery point is not complete",
-            "remove the cause, and run `quorate backup create`",
-        )
-    if problems:
+    has_only_gaps = all(each["kind"] == CopyFaultKind.OVERTAKEN for each in found["faults"])
+    if not has_only_gaps or {*found["damage"]} - {WRONG_PASSPHRASE}:
         raise Failed(
             f"the backup has {len(problems)} problem(s)",
             "`quorate backup create --full` makes a whole recovery point, and `prune` removes "
             "the earlier ones",
         )
+    if found["faults"]:
+        raise Failed(
+            "no object is damaged, but the source deleted records between two recovery points",
+            "keep the recovery points, which can be restored, and back up more often",
+        )
+    if found["differences"]:
+        raise Failed(
+            "nothing is damaged, but the newest recovery point is not complete",
+            "remove the cause, and run `quorate backup create`",
+        )
+    if problems:
+        raise Failed("nothing is damaged, but the credentials cannot be read with this passphrase")
 
 
 @click.command(epilog="Example: quorate backup prune s3://backups/prod --older-than 30d --dry-run")
