@@ -8,7 +8,9 @@ from typing import Final
 from crc32c import crc32c
 
 from partitions import wire
-from partitions.copy.model import CopyChunk
+from partitions.client import Client, ClientError, TopicPartition, offsets, results
+from partitions.client.records import fetch
+from partitions.copy.model import CopyChunk, CopyFaultCause, CopyFaultKind
 from partitions.errors import ErrorCode, KafkaError
 from partitions.records import (
     HEADER_BYTES,
@@ -56,7 +58,8 @@ def chunk_of(
             raise KafkaError(ErrorCode.CORRUPT_MESSAGE, text)
         is_compacted |= header.base_offset > at or header.records_count < header.span
         if header.base_offset >= end:
-            at, last = end, None
+            # Compaction has removed the batch before `end`, so its epoch is unknown too.
+            at, epoch, last = end, -1, None
             break
         if is_visible and header.records_count:
             is_inside = start <= header.base_offset and after <= end
@@ -78,6 +81,24 @@ def fetched_chunk(
     `read_committed` fetch response. Raises KafkaError."""
     aborted = [(each.first_offset, each.producer_id) for each in part.aborted_transactions or ()]
     return chunk_of(whole(part.records or b""), start, end, aborted, epoch)
+
+
+async def read_chunk(
+    client: Client, partition: TopicPartition, start: int, end: int
+) -> CopyChunk | CopyFaultCause:
+    """Fetch once, as a `Read` does. Raises ClientError and KafkaError."""
+    try:
+        part = await fetch(client, partition, start, committed=True)
+    except ClientError as error:
+        if error.code is not ErrorCode.OFFSET_OUT_OF_RANGE:
+            raise
+        listed = await offsets.list_offsets(client, {partition: offsets.EARLIEST})
+        if (first := results(listed)[partition].offset) <= start:
+            raise
+        return CopyFaultCause(CopyFaultKind.OVERTAKEN, start, first, "the log begins later")
+    if (chunk := fetched_chunk(part, start, end)).end == start:
+        raise ClientError.of(ErrorCode.OFFSET_NOT_AVAILABLE)
+    return chunk
 
 
 def last_batch_of(batch: Buffer, end: int) -> tuple[int, int] | None:

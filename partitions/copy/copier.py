@@ -44,6 +44,9 @@ to the next round of copying."""
 PAUSE_S: Final = 0.1
 ANEW_MAX: Final = 2
 """A backup restarts a partition's copy from its beginning at most this many times in one cycle."""
+SKIPS_MAX: Final = 5
+"""In one cycle, a partition's first copy skips ahead at most this many times when retention
+overtakes it. A copy that is overtaken more often is too slow, and that is a fault."""
 DELETED_KEYS: Final = "its copy may have deleted keys"
 _CURED_BY_A_NEW_COPY: Final = (
     CopyFaultKind.OVERTAKEN,
@@ -64,12 +67,11 @@ class CopyCycle(NamedTuple):
     target. It is False if the schema registry's topic could not be copied."""
     purges: tuple[CopyFault, ...] = ()
     """The records that the source deleted before they were copied, but after all groups had read
-    them. They do not count as faults."""
+    them, or during a first copy. They do not count as faults."""
 
     @property
     def notices(self) -> list[str]:
-        """Return a message for each range of records that the source deleted before it was copied,
-        but after all consumer groups had read it."""
+        """Return a message for each range of offsets in `purges`."""
         return [f"{each.topic}-{each.partition}: {each.text}" for each in self.purges]
 
 
@@ -113,6 +115,7 @@ class PartitionCopyTask:
     anew: int = 0
     """How many times the partition's copy has been restarted from the source's log start offset in
     the current round of copying, for example after a truncation."""
+    skips: int = 0
     may_have_deleted_keys: bool = False
 
 
@@ -153,11 +156,10 @@ class Copier:
         self._pace = CopyPace(network, bytes_per_second)
         self._read_bytes = min(READ_BYTES, bytes_per_second or READ_BYTES)
         self._faults: list[CopyFault] = []
-        self._purges: dict[SourcePartition, CopyFault] = {}
+        self._purges: list[CopyFault] = []
         self._later_spans: dict[SourcePartition, OffsetSpan] = {}
         """Updated offset ranges for partitions whose log start offset has advanced during the
-        current round of copying. Only harmless cases are here: nothing was copied yet, or all
-        consumer groups had read the deleted records."""
+        current round of copying. Only the harmless cases of `_skips_ahead` are here."""
         self._held_back: ClusterDescription | None = None
         """The oldest cluster description whose records are not all copied yet, because transactions
         were open when it was taken."""
@@ -184,7 +186,7 @@ class Copier:
         except (ClientError, CopyError):
             self.progress.failed_cycles += 1
             raise
-        self._faults, self._purges = [], {}
+        self._faults, self._purges = [], []
         self.progress.cycles += 1
         lasting = [
             f for f in done.faults if not f.is_copied_anew and f.kind is not CopyFaultKind.DELETED
@@ -260,7 +262,7 @@ class Copier:
         self.progress.stopped_topics = len(self.stopped)
         if not self._target.keeps_generations:
             self.progress.stopped_topics += unlisted
-        copied, purges = self.progress.bytes - before, tuple(self._purges.values())
+        copied, purges = self.progress.bytes - before, tuple(self._purges)
         return CopyCycle(description, self._faults, copied, has_schemas, purges)
 
     def _goes_on_after(self, fault: CopyFault) -> bool:
@@ -508,7 +510,7 @@ class Copier:
 
             the read found                           backup              mirror or restore
             a purge (all groups had read it)         skip ahead          skip ahead
-            deleted records, and nothing is copied   skip ahead          skip ahead
+            deleted records, in a first copy         skip ahead          skip ahead
             deleted records, or a truncation         new generation      stop the topic
             keys that differ for lack of tombstones  new generation      stop the topic
             damage                                   retry next cycle    stop the topic
@@ -533,18 +535,11 @@ class Copier:
             read = cause
         if read.kind in (CopyFaultKind.OVERTAKEN, CopyFaultKind.PURGED):
             task.start, task.end = read.end, max(task.end, read.end)
-            if task.is_new or read.kind is CopyFaultKind.PURGED:
-                self._later_spans[topic_partition] = OffsetSpan(task.start, task.end)
         now_ms = self._network.wall_ms()
         generation = task.reading.generation
-        if read.kind is CopyFaultKind.PURGED:
-            self._purges[topic_partition] = CopyFault(
-                topic=task.topic.name,
-                partition=topic_partition.partition,
-                is_copied_anew=True,
-                **read._asdict(),
-            )
-        elif not (task.is_new and read.kind is CopyFaultKind.OVERTAKEN):
+        if self._skips_ahead(topic_partition, task, read):
+            self._later_spans[topic_partition] = OffsetSpan(task.start, task.end)
+        else:
             is_cured = read.kind in _CURED_BY_A_NEW_COPY or (
                 of_copy and read.kind is CopyFaultKind.DAMAGED
             )
@@ -556,6 +551,23 @@ class Copier:
             task.anew, task.is_new, generation = task.anew + 1, True, max(now_ms, generation + 1)
         task.reading = CopyPosition(task.start, task.start, now_ms, generation=generation)
         return None
+
+    def _skips_ahead(
+        self, partition: SourcePartition, task: PartitionCopyTask, cause: CopyFaultCause
+    ) -> bool:
+        """Return whether `cause` is a harmless deletion in the source, and keep a notice of it."""
+        if cause.kind is CopyFaultKind.OVERTAKEN:
+            if task.is_new:
+                return True
+            if cause.start >= self._target.first_end(partition) or task.skips == SKIPS_MAX:
+                return False
+            task.skips += 1
+            cause = cause._replace(text=f"{cause.text}, so the first copy begins at {cause.end}")
+        elif cause.kind is not CopyFaultKind.PURGED:
+            return False
+        name, number = task.topic.name, partition.partition
+        self._purges.append(CopyFault(topic=name, partition=number, **cause._asdict()))
+        return True
 
     def _may_lack_tombstones(
         self, task: PartitionCopyTask, chunk: CopyChunk

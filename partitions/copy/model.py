@@ -463,6 +463,10 @@ class CopyTarget(Protocol):
     """Whether a partition that cannot be continued can be copied again beside its old copy. That is
     true of backups, but not of clusters."""
 
+    def first_end(self, partition: SourcePartition) -> int:
+        """Return the offset at which the partition's first copy catches up: the source's end when
+        that copy began. It is 0 if the first copy is over, or if that is not known."""
+
     async def begin(
         self, description: ClusterDescription, positions: dict[SourcePartition, CopyPosition]
     ) -> Mapping[str, CopyFaultCause]:

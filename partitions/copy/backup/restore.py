@@ -15,11 +15,13 @@ from msgspec.structs import astuple, replace
 
 from metadata.input.text import hint
 from metadata.settings import broker_definition
+from metadata.settings.consistency import DEAD_LETTERS
 from metadata.settings.delays import DELAY_TARGET
 from metadata.settings.tiering import URL
 from partitions.client import Client, configs, imports, users
 from partitions.copy.backup import clients, layout, own_credentials
 from partitions.copy.backup.encryption import Passphrase
+from partitions.copy.backup.expiry import expires_at_once
 from partitions.copy.backup.files import STORE, USERS
 from partitions.copy.backup.history import index_at, point_keys
 from partitions.copy.backup.layout import BackupSegment, RecoveryPoint
@@ -145,7 +147,7 @@ class BackupRestore:
         name = await registry_topic.name_in_target(self._client, plan.description.registry)
         self._registry_name = name
         topics = self._with_delay_topics(
-            [self._with_settings(topic) for topic in plan.description.topics]
+            [await self._with_settings(topic) for topic in plan.description.topics]
         )
         # The registry's topic is copied like any other only if it is restored whole, under its own
         # name, and nothing is in its way. Otherwise its schemas are merged into the cluster's
@@ -341,8 +343,15 @@ class BackupRestore:
             plan.description = replace(plan.description, groups=groups)
         for text in clients.delay_topics_left_unbound(plan.description.topics, present):
             self.target.differs(text)
+        names = {*present, *[topic.name for topic in plan.description.topics]}
+        plan.notices += [
+            f"group {group.name} can write no dead letters until the topic {name} exists: restore "
+            f"it with --topic {name}, or create it"
+            for group in plan.description.groups
+            if (name := group.settings.get(DEAD_LETTERS)) and name not in names
+        ]
 
-    def _with_settings(self, topic: SourceTopic) -> SourceTopic:
+    async def _with_settings(self, topic: SourceTopic) -> SourceTopic:
         """Return the topic with the user's settings applied, and with any retention limit lifted
         that would delete restored records at once."""
         given = {} if topic.name == self.plan.description.registry else dict(self._options.settings)
@@ -350,27 +359,27 @@ class BackupRestore:
             given.pop(DELAY_TARGET, None)
         effective = topic.effective | given
         if "delete" in effective.get("cleanup.policy", "delete"):
-            for key in self._exceeded(topic, effective):
+            for key in await self._exceeded(topic, effective):
                 if key in given:
                     self.plan.notices.append(f"{topic.name}: {key}={given[key]} deletes records")
                     continue
                 given[key] = "-1"
                 option = f"--config {key}={effective[key]}"
                 back = hint("quorate topic alter", topic.name, options=option)
+                if key == "retention.ms":
+                    back += f"; a drill can keep the value with `restore {option}`"
                 self.target.differs(
                     f"topic {topic.name}: {key} is -1, because {effective[key]} would delete "
                     f"restored records at once: {back}"
                 )
         return replace(topic, settings=topic.settings | given)
 
-    def _exceeded(self, topic: SourceTopic, effective: Mapping[str, str]) -> list[str]:
-        age_ms, size = (int(effective.get(key, -1)) for key in ("retention.ms", "retention.bytes"))
-        since_ms = self._client.network.wall_ms() - age_ms
-        is_old = any(0 <= each.oldest_ms < since_ms for each in self.plan.of_topic(topic))
+    async def _exceeded(self, topic: SourceTopic, effective: Mapping[str, str]) -> list[str]:
+        size = int(effective.get("retention.bytes", -1))
         sizes = [sum(each.size for each in self.plan.segments[p]) for p, _ in topic.spans()]
         is_large = max(sizes, default=0) >= size + int(effective.get("segment.bytes", 0))
-        found = ["retention.ms"] if age_ms >= 0 and is_old else []
-        return found + (["retention.bytes"] if size >= 0 and is_large else [])
+        is_old = await expires_at_once(self._repository, self.plan, self._choice, topic, effective)
+        return ["retention.ms"] * is_old + ["retention.bytes"] * (size >= 0 and is_large)
 
     async def _try_topics(self, present: Collection[str]) -> None:
         description, target = self.plan.description, self.target

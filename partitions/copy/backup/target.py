@@ -65,6 +65,7 @@ class BackupTarget:
         self._audited = Audited()
         self._published = 0
         self._other_bases: dict[str, RecoveryPoint] = {}
+        self._first_ends: dict[SourcePartition, int] = {}
         self._listed: set[SourcePartition] = set()
         """The partitions for which the backup is known to have no segments beyond the offset that
         this process has copied to.
@@ -103,6 +104,11 @@ class BackupTarget:
         self._other_bases = await self._read_other_bases(description)
         bases = filter(None, [cycles.point, *self._other_bases.values()])
         offers = [positions, *map(positions_of, bases)]
+        self._first_ends = {
+            partition: self._first_ends.get(partition, span.end)
+            for partition, span in spans.items()
+            if span and not any(partition in saved for saved in offers[1:])
+        }
         highest = max(
             [
                 cycles.decided.highest_generation(),
@@ -203,6 +209,10 @@ class BackupTarget:
         recovery point."""
         base = self.cycles.point
         return [topic.name for topic in base.description.topics] if base else []
+
+    def first_end(self, partition: SourcePartition) -> int:
+        """Return the end of a partition's first copy, or 0 if it is in a recovery point."""
+        return self._first_ends.get(partition, 0)
 
     async def _resumed(
         self, partition: SourcePartition, known: CopyPosition | None, span: OffsetSpan

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
+from functools import partial
 from hashlib import sha256
 from typing import Final, NamedTuple, TypeVar
 
@@ -405,33 +406,64 @@ class GroupPositions(NamedTuple):
     """A message for each group whose offsets this user may not read."""
 
 
-async def group_positions(client: Client, known: Iterable[CopiedGroup] = ()) -> GroupPositions:
-    """Read the offsets of all groups.
+async def group_positions(
+    client: Client, known: Iterable[CopiedGroup] = (), stable_in: Sequence[TopicPartition] = ()
+) -> GroupPositions:
+    """Read the offsets of all groups, as `positions_by_name` does.
 
     The `known` groups are requested even if they are not listed, because Kafka lists only some
     groups while its coordinators start, and reports no error.
     """
     kinds = {group.name: group.is_share for group in known if group.offsets}
-    return await client.retrying(lambda: _group_positions(client, kinds))
+    return await client.retrying(lambda: _group_positions(client, kinds, stable_in))
 
 
 async def positions_by_name(
-    client: Client, group: str, is_share: bool
+    client: Client, group: str, is_share: bool, stable_in: Sequence[TopicPartition] = ()
 ) -> dict[TopicPartition, progress.GroupPosition]:
     """Fetch one group's offsets from its coordinator. A deleted group has none.
 
-    Unlike a listing, this is reliable: a coordinator that is not ready returns an error.
+    Unlike a listing, this is reliable: a coordinator that is not ready returns an error. In the
+    partitions `stable_in`, it first waits, up to the client's timeout, for offsets in transactions.
     """
-    kind = descriptions.GroupProtocol.SHARE if is_share else descriptions.GroupProtocol.CLASSIC
     try:
-        return await progress.positions(client, group, kind)
+        if is_share:
+            return await _start_offsets(client, group)
+        if stable_in:
+            with suppress(ClientError):
+                await offsets.committed(client, group, stable_in, stable=True)
+        return await progress.positions(client, group)
     except ClientError as error:
         if error.code is not ErrorCode.GROUP_ID_NOT_FOUND:
             raise
         return {}
 
 
-async def _group_positions(client: Client, known: Mapping[str, bool]) -> GroupPositions:
+async def _start_offsets(
+    client: Client, group: str
+) -> dict[TopicPartition, progress.GroupPosition]:
+    """Return a share group's start offsets, or the partition's end where its lag is 0.
+
+    Kafka stores the start offset one acknowledgement late, so it stays behind in a drained queue. A
+    lag of 0 only covers an end that was read before it, so the lag is read again after the end.
+    """
+    read = partial(progress.positions, client, group, descriptions.GroupProtocol.SHARE)
+    found = await read()
+    drained = {partition: offsets.LATEST for partition, at in found.items() if at.lag == 0}
+    ends = {
+        partition: end.offset
+        for partition, end in (await offsets.list_offsets(client, drained, committed=True)).items()
+        if not isinstance(end, ClientError) and end.offset > found[partition].offset
+    }
+    return {
+        partition: at._replace(offset=max(at.offset, ends.get(partition, 0))) if at.lag == 0 else at
+        for partition, at in (await read() if ends else found).items()
+    }
+
+
+async def _group_positions(
+    client: Client, known: Mapping[str, bool], stable_in: Sequence[TopicPartition]
+) -> GroupPositions:
     """Make one attempt to read all groups' offsets.
 
     A broker does not list the groups of a coordinator that is moving to it. So this raises a
@@ -456,7 +488,9 @@ async def _group_positions(client: Client, known: Mapping[str, bool]) -> GroupPo
     denied: list[str] = []
     for some in pages(kinds.items()):
         works = {
-            key: _optional(positions_by_name(client, *key), f"the group {key[0]}", denied)
+            key: _optional(
+                positions_by_name(client, *key, stable_in), f"the group {key[0]}", denied
+            )
             for key in some
         }
         found |= {key: own for key, own in results(await client.gather(works)).items() if own}
@@ -592,6 +626,7 @@ async def _users(client: Client, omitted: list[str], are_wanted: bool) -> list[C
     try:
         if are_wanted:
             return [CopiedUser(*each) for each in await credentials.export_credentials(client)]
+        await client.retrying(lambda: client.version(ANY, wire.ApiKey.EXPORT_SCRAM_CREDENTIALS))
     except ClientError as error:
         if error.code not in (*_DENIED, *_ABSENT):
             raise

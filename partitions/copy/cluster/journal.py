@@ -49,10 +49,12 @@ compared with the source's."""
 CURRENT: Final = "current"
 """The section of a mirror's journal that maps a compacted topic's partition to the time when its
 copy last caught up with the source, and to its end offset then."""
+FIRST_ENDS: Final = "first ends"
+"""The section of a mirror's journal that maps a copy's topic id and partition to the source's end
+offset when the copy began. Below that offset, it has never caught up."""
 PURGED: Final = "purged"
 """The section of a mirror's journal that maps a source topic's id to a notice for the user. The
-notice describes the first time that the source deleted records which all groups had read, but which
-were not copied yet."""
+notice describes the first time that the mirror skipped records which the source had deleted."""
 DELAY_TOPICS: Final = "rooms"  # the stored spelling
 """The section of a mirror's journal that says, by a source delay topic's id, whether its copy
 knows which records were already delivered. The value is an empty list if so, and otherwise has
@@ -115,6 +117,10 @@ class MirrorJournal:
         """Return the keys and values that the mirror's journal has in the section `name`, for the
         source cluster that was passed to `load`."""
         return self._sections.setdefault((self._cluster_id, name), {})
+
+    def first_end(self, copy_id: str, partition: int) -> int:
+        """Return a partition's entry in FIRST_ENDS, or 0 if it has none."""
+        return int(self.section(FIRST_ENDS).get(f"{copy_id} {partition}", ["0"])[0])
 
     def of_all_sources(self, name: str) -> list[tuple[str, list[str]]]:
         """Return the keys and values that the mirror's journal has in the section `name`, for all

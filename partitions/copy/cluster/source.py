@@ -155,8 +155,14 @@ class ClusterSource:
             # A chunk from a connection on which the copy was not verified is dropped. The copier
             # checks the partition, and reads again.
             elif result and self._is_checked(topic_partition, at, connections[partition]):
-                self._checked[topic_partition] = connections[partition], at.generation, result.end
                 found[topic_partition] = result
+                # After a compacted gap, no epoch can show a truncation: compare the copy again.
+                if result.epoch >= 0 or result.last_batch:
+                    self._checked[topic_partition] = (
+                        connections[partition],
+                        at.generation,
+                        result.end,
+                    )
         return found | await self._purges(found)
 
     async def _purges(
@@ -167,7 +173,8 @@ class ClusterSource:
         each.
 
         The groups' offsets are fetched again, because an application commits just before it deletes
-        records. The offsets from the start of this round of copying would be too old.
+        records. The offsets from the start of this round of copying would be too old. They must be
+        stable, because Kafka Streams may purge before its transaction's markers are written.
         """
         overtaken = {
             topic_partition: cause
@@ -176,7 +183,8 @@ class ClusterSource:
         }
         if not overtaken or not self._sees_all_groups:
             return {}
-        groups, found = await group_positions(self._client, self._groups), {}
+        stable_in = [self._partition(each) for each in overtaken]
+        groups, found = await group_positions(self._client, self._groups, stable_in), {}
         for topic_partition, (_, start, end, _) in overtaken.items():
             partition = self._partition(topic_partition)
             readers = [

@@ -24,13 +24,11 @@ from partitions.client import (
     configs,
     delays,
     imports,
-    offsets,
-    records,
     results,
     topics,
 )
 from partitions.client.configs import ConfigOwnerType
-from partitions.copy.batches import fetched_chunk
+from partitions.copy.batches import read_chunk
 from partitions.copy.cluster import copy_states, delay_topics, describing, settings
 from partitions.copy.cluster.copy_states import CopyState, RestoreScope
 from partitions.copy.cluster.groups import GroupWriter, Offsets
@@ -229,6 +227,10 @@ class ClusterTarget:
         single round, so that cannot happen.
         """
         return ()
+
+    def first_end(self, partition: SourcePartition) -> int:
+        """Return 0, because a restore never skips records."""
+        return 0
 
     async def defaults(self) -> tuple[dict[str, str], int]:
         """Return the settings that a new topic would get in the target, and the number of
@@ -438,23 +440,7 @@ class ClusterTarget:
     def read_back(self, partition: SourcePartition, position: CopyPosition) -> Read:
         """Return a function that reads batches back from the partition's copy in the target
         cluster."""
-        return partial(self._read, self._partition(partition))
-
-    async def _read(
-        self, partition: TopicPartition, start: int, end: int
-    ) -> CopyChunk | CopyFaultCause:
-        try:
-            chunk = fetched_chunk(await records.fetch(self._client, partition, start), start, end)
-        except ClientError as error:
-            if error.code is not ErrorCode.OFFSET_OUT_OF_RANGE:
-                raise
-            listed = await offsets.list_offsets(self._client, {partition: offsets.EARLIEST})
-            if (first := results(listed)[partition].offset) <= start:
-                raise
-            return CopyFaultCause(CopyFaultKind.OVERTAKEN, start, first, "the copy begins later")
-        if chunk.end == start:
-            raise ClientError.of(ErrorCode.OFFSET_NOT_AVAILABLE)
-        return chunk
+        return partial(read_chunk, self._client, self._partition(partition))
 
     async def write(
         self,

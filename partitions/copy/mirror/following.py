@@ -17,6 +17,7 @@ from partitions.copy.cluster.journal import (
     CURRENT,
     DELAY_TOPICS,
     DENIED,
+    FIRST_ENDS,
     INHERITED,
     OPENED,
     PURGED,
@@ -171,6 +172,7 @@ class MirrorTarget(ClusterTarget):
         self.state.refusals = 0
         refused = await super().begin(source, positions)
         await self.journal.record(COPIES, {id: [self._ids[id].hex()] for id in self._topics})
+        await self._record_first_ends(positions)
         self._held |= {topic.name for topic in self._topics.values()}
         for topic in source.topics:
             # An open registry gives out its own ids, so no records may follow it.
@@ -275,6 +277,23 @@ class MirrorTarget(ClusterTarget):
 
     def _in_copy(self, topic_partition: SourcePartition) -> tuple[str, int]:
         return self._ids[topic_partition.topic_id].hex(), topic_partition.partition
+
+    async def _record_first_ends(self, positions: Collection[SourcePartition]) -> None:
+        known = self.journal.section(FIRST_ENDS)
+        ends = {
+            "{} {}".format(*self._in_copy(partition)): [str(span.end)]
+            for topic in self._topics.values()
+            for partition, span in topic.spans()
+            if span and partition not in positions
+        }
+        await self.journal.record(
+            FIRST_ENDS, {key: known.get(key, end) for key, end in ends.items()}
+        )
+
+    def first_end(self, partition: SourcePartition) -> int:
+        """Return the end of a partition's first copy. The journal has it, so that it also holds for
+        a restarted mirror and for a promotion."""
+        return self.journal.first_end(*self._in_copy(partition))
 
     async def write(
         self,
@@ -495,8 +514,12 @@ class Mirror(Copier):
             self.target.journal,
         )
         for purge, text in zip(done.purges, done.notices, strict=True):
-            if purge.topic in ids and ids[purge.topic] not in journal.section(PURGED):
+            is_first = purge.topic in ids and ids[purge.topic] not in journal.section(PURGED)
+            if is_first:
                 await journal.record(PURGED, {ids[purge.topic]: [text]})
+            if purge.kind is CopyFaultKind.OVERTAKEN:
+                self.target.differs(text)
+            elif is_first:
                 self.target.differs(f"{text}; further purges of this topic are not named")
         if journal.is_denied:
             self.target.differs(DENIED)

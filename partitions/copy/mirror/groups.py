@@ -10,6 +10,7 @@ never goes below it.
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
+from functools import partial
 from typing import Final
 
 from msgspec.structs import replace
@@ -77,7 +78,8 @@ class GroupFollower(GroupWriter):
             p for p, each in wanted.items() if p in present and present[p].offset > each.offset
         ]
         # Another copier may have had a later description, so only the source can confirm a reset.
-        latest = await positions_of(self._source, group) if ahead else {}
+        read = partial(describing.positions_by_name, self._source, group.name, group.is_share)
+        latest = await read() if ahead else {}
         changes, claims = {}, {}
         for partition, each in wanted.items():
             key, here = _key(group, each), present.get(partition)

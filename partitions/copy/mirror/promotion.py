@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping
+from functools import partial
 from typing import Final, NamedTuple
 
 from metadata.settings.consistency import DEAD_LETTERS
@@ -13,9 +14,10 @@ from partitions.client import (
     results,
 )
 from partitions.client.groups import descriptions
+from partitions.copy.batches import read_chunk
 from partitions.copy.cluster import copy_states, delay_topics
 from partitions.copy.cluster.copy_states import CopyState
-from partitions.copy.mirror import tails
+from partitions.copy.continuity import diverged
 from partitions.copy.mirror.following import Mirror
 from partitions.copy.mirror.opening import Opening, delay_topic_obstacles, split_delay_topics
 from partitions.copy.mirror.status import (
@@ -30,8 +32,10 @@ from partitions.copy.model import (
     BackupMissing,
     ClusterDescription,
     CopyError,
+    SourceTopic,
     pages,
 )
+from partitions.errors import KafkaError
 
 QUIET_S: Final = 2.0
 """Producers count as having stopped writing to the source cluster once none of its end offsets has
@@ -209,8 +213,9 @@ class Promotion:
             source, self._target, now.description, names, redelivers=self._redelivers
         )
         found += await self._of_groups(source, now.description)
+        topics = {topic.name: topic for topic in now.description.topics}
         for some in pages(current, _AT_ONCE) if not found else ():
-            works = {each: self._tail(source, now.description, each) for each in some}
+            works = {each: self._tail(source, topics[each.topic], each.partition) for each in some}
             found += filter(None, results(await self._target.gather(works)).values())
         return list(dict.fromkeys(found))
 
@@ -224,31 +229,29 @@ class Promotion:
         reading = [group.name for group in there.groups if group.offsets and group.name in active]
         return [f"group {name} still has members in the source" for name in reading]
 
-    async def _tail(
-        self, source: Client, there: ClusterDescription, partition: MirroredPartition
-    ) -> str | None:
-        """Compare a partition's last records in the source and the target cluster, and return a
-        message if they differ.
+    async def _tail(self, source: Client, topic: SourceTopic, partition: int) -> str | None:
+        """Return a message if a partition's last records differ between the clusters.
 
         Equal end offsets do not prove equal records: the source may have lost some, and received
-        others. A running mirror checks that too, but only once per connection, and not in a dry
-        run. This check shares no state with that one, so that a single mistake cannot open a wrong
-        copy to producers.
+        others. A running mirror checks that too, but only once per connection, and not in dry runs.
         """
-        topic_partition, end = TopicPartition(*partition[:2]), partition.end or 0
-        (topic,) = [each for each in there.topics if each.name == topic_partition.topic]
-        span = topic.partitions[topic_partition.partition]
-        start = max(end - tails.TAIL_OFFSETS, span.start if span else end)
-        theirs = await tails.between(source, topic_partition, start, end)
-        ours = await tails.between(self._target, topic_partition, start, end)
-        if theirs is None or ours is None:
+        topic_partition, span = TopicPartition(topic.name, partition), topic.partitions[partition]
+        assert span is not None
+
+        async def source_end() -> int:
+            return span.end
+
+        try:
+            cause = await diverged(
+                partial(read_chunk, source, topic_partition),
+                partial(read_chunk, self._target, topic_partition),
+                span,
+                is_compacted=topic.tombstones_ms is not None,
+                source_end=source_end,
+            )
+        except KafkaError:  # Records that cannot be decoded are copied, but not compared.
             return None
-        # Each cluster compacts by itself.
-        is_compacted = topic.tombstones_ms is not None
-        compared = theirs.keys() & ours.keys() if is_compacted else theirs.keys() | ours.keys()
-        differing = [each for each in sorted(compared) if theirs.get(each) != ours.get(each)]
-        name = f"{topic_partition.topic}-{topic_partition.partition}"
-        return f"{name}: the record at offset {differing[0]} differs" if differing else None
+        return cause and f"{topic.name}-{partition}: {cause.text}"
 
 
 def _of_delay_topics(now: MirrorStatus) -> list[str]:

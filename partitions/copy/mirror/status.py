@@ -242,17 +242,19 @@ class _Audit:
         self, there: ClusterDescription, topic: SourceTopic, copy: SourceTopic
     ) -> Iterator[ComparisonFinding]:
         """Yield findings about records that the source deleted before the mirror had copied them.
-        It is only a notice if all consumer groups had read these records, and otherwise counts as a
-        difference."""
+        They are a difference, unless all consumer groups had read them, or a first copy is about to
+        skip them."""
         for text in self._journal.section(PURGED).get(topic.id, ()):
             yield ComparisonFinding(CopySubject.PARTITION, CopyVerdict.NOTICE, text)
         for number, (span, copied) in enumerate(
             zip(topic.partitions, copy.partitions, strict=False)
         ):
-            if span and copied and 0 < copied.end < span.start and is_purged(there, topic, number):
+            if not (span and copied and 0 < copied.end < span.start):
+                continue
+            if is_purged(there, topic, number):
                 text = f"{topic.name}-{number}: {purge_text(copied.end, span.start)}"
                 yield ComparisonFinding(CopySubject.PARTITION, CopyVerdict.NOTICE, text)
-            elif span and copied and 0 < copied.end < span.start:
+            elif copied.end >= self._journal.first_end(copy.id, number):
                 text = overtaken_text(copied.end, span.start)
                 yield ComparisonFinding(
                     CopySubject.PARTITION, CopyVerdict.DIFFERENT, f"{topic.name}-{number}: {text}"

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from partitions.client import Client, ClientError, TopicPartition, records
-from partitions.copy.batches import chunk_of, whole
+from partitions.copy.batches import fetched_chunk
 from partitions.copy.model import CopyUnavailable, SourceTopic
 from partitions.errors import ErrorCode, KafkaError
 from partitions.records import Record, iter_records, split_batches
@@ -59,12 +59,11 @@ async def read_some(
     """Fetch once with `read_committed`, and return the records and the offset at which to
     continue."""
     part = await records.fetch(client, topic_partition, start, committed=True)
-    aborted = [(e.first_offset, e.producer_id) for e in part.aborted_transactions or ()]
     unreadable = (
         f"{topic_partition.topic}-{topic_partition.partition} cannot be read at offset {start}"
     )
     try:
-        chunk = chunk_of(whole(part.records or b""), start, end, aborted)
+        chunk = fetched_chunk(part, start, end)
         batches = split_batches(chunk.batches)
         found = [each for _, batch in batches for each in iter_records(batch, errors="replace")]
     except KafkaError as error:

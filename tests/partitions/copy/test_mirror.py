@@ -7,14 +7,13 @@ import pytest
 from partitions.client import ClientError, TopicPartition, imports, offsets, topics
 from partitions.copy.cluster import copy_states
 from partitions.copy.cluster.source import ClusterSource
-from partitions.copy.mirror import tails
 from partitions.copy.mirror.following import Mirror, NothingToMirror
 from partitions.copy.mirror.promotion import Promotion
 from partitions.copy.mirror.status import status
 from partitions.copy.model import BackupMissing, CopyRefused
 from partitions.records import Record, build_batch
 from partitions.testing.reading import visible
-from tests.partitions.copy.kit import SECOND_US, Site, committed, values
+from tests.partitions.copy.kit import SECOND_US, Site, committed, mutate, values
 
 PLACE = TopicPartition("t", 0)
 
@@ -161,18 +160,20 @@ def test_a_dead_source_is_only_left_by_force_which_names_the_offsets():
     assert pair.is_open() and pair.run(committed(pair.new, "g")) == {PLACE: 2}
 
 
-@pytest.mark.parametrize("compared", [tails.TAIL_OFFSETS, 0], ids=["real", "mutant"])
-def test_equal_ends_with_other_records_are_not_promoted(compared, monkeypatch):
+@pytest.mark.parametrize("dry_run", [False, True])
+def test_equal_ends_with_other_records_are_not_promoted(dry_run, monkeypatch):
     async def not_noticed_by_a_cycle(self, leader, place, position, read_back):
         return position
 
     monkeypatch.setattr(ClusterSource, "_compared", not_noticed_by_a_cycle)
-    monkeypatch.setattr(tails, "TAIL_OFFSETS", compared)
     pair = Pair()
     pair.run(pair.write("t", b"e"))
     other = build_batch([Record(value=b"other")], base_timestamp=pair.now_ms(), base_offset=4)
     pair.run(imports.append(pair.new, {PLACE: imports.ImportPiece(4, other, 5)}))
-    assert pair.promote().obstacles == ["t-0: the record at offset 4 differs"] * bool(compared)
+    (obstacle,) = pair.promote(dry_run=dry_run).obstacles
+    assert obstacle.startswith("t-0: the source was truncated: it has lost offset 4,")
+    mutate(monkeypatch, Promotion._tail, "return cause and", "return None and")
+    assert pair.promote(dry_run=dry_run).obstacles == []
 
 
 def test_a_promoted_topic_is_no_fault_and_a_foreign_one_is():

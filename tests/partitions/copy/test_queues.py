@@ -5,15 +5,19 @@ from __future__ import annotations
 import pytest
 
 from metadata.settings.consistency import DEAD_LETTERS
-from partitions.client import TopicPartition, configs
+from partitions.client import TopicPartition, configs, topics
 from partitions.client.groups import progress, resets
 from partitions.client.groups.descriptions import GroupProtocol
 from partitions.client.groups.share_consumer import ShareConsumer
+from partitions.copy.cluster import describing
 from partitions.copy.cluster.describing import _done
 from partitions.copy.mirror.following import Mirror
 from partitions.copy.mirror.promotion import Promotion
 from partitions.copy.model import DELIVERY_COUNTS, OffsetSpan
-from tests.partitions.copy.kit import Site
+from partitions.records import Record
+from partitions.tools.admin.queues.lookup import ShareQueue
+from partitions.tools.admin.queues.replay import Replay
+from tests.partitions.copy.kit import Site, mutate
 
 PLACE = TopicPartition("t", 0)
 ACCEPT = 1
@@ -76,6 +80,84 @@ def test_a_promotion_names_a_dead_letter_topic_that_stays_closed(group, promoted
     outcome = site.run(Promotion(*clients, promoted.__contains__).run(0))
     assert outcome.is_open
     assert any("until dlq.t is promoted" in text for text in outcome.notices) == is_named
+
+
+@pytest.mark.parametrize(
+    ("rename", "is_named"), [({}, True), ({"dlq.t": "old"}, True), ({"dlq.t": None}, False)]
+)
+def test_a_restore_names_a_dead_letter_topic_that_it_does_not_bring(rename, is_named):
+    site = Site()
+    site.run(work(site, (0, 1, 2, 3)))
+    site.run(site.topic("dlq.t"))
+    site.run(configs.alter(site.old, configs.ConfigOwnerType.GROUP, {"q": {DEAD_LETTERS: "dlq.t"}}))
+    site.run(site.backup())
+    restore = site.run(site.restore(topics={"t": None} | rename))
+    assert restore.differences == []
+    assert ["--topic dlq.t" in text for text in restore.plan.notices] == [True] * is_named
+    site.run(topics.create(site.new, "dlq.t", 1, 1, exist_ok=True))
+    assert site.run(site.restore(topics={"t": "again"})).plan.notices == []
+
+
+def like_kafka(site, monkeypatch, meanwhile=None):
+    """The source reports a start offset that is one acknowledgement late, and the right lag."""
+    positions = progress.positions
+
+    async def late(client, group, kind=GroupProtocol.CLASSIC):
+        found = await positions(client, group, kind)
+        if (await client.brokers()).keys() != site.source.brokers.keys():
+            return found
+        if meanwhile:
+            await meanwhile()
+        return {place: at._replace(offset=at.offset - 1) for place, at in found.items()}
+
+    monkeypatch.setattr(progress, "positions", late)
+
+
+@pytest.mark.parametrize("kind", ["backup", "mirror"])
+@pytest.mark.parametrize(("accepted", "start"), [((0, 1, 2, 3), 4), ((0, 1, 3), 1)])
+def test_a_drained_queue_of_kafka_repeats_nothing(kind, accepted, start, monkeypatch):
+    site = Site()
+    site.run(work(site, accepted))
+    like_kafka(site, monkeypatch)
+    if kind == "backup":
+        site.run(site.backup())
+        said = site.run(site.restore()).differences
+    else:
+        site.run(Mirror(site.old, site.new).cycle())
+        said = site.run(Promotion(site.old, site.new, lambda name: True).run(0)).notices
+    assert any("delivered again" in text for text in said) == (start < 4)
+    assert site.run(progress.positions(site.new, "q", GroupProtocol.SHARE))[PLACE].offset == start
+
+
+def test_a_message_that_arrives_after_the_lag_was_read_is_not_skipped(monkeypatch):
+    def start():
+        site = Site()
+        site.run(work(site, (0, 1, 2, 3)))
+        with monkeypatch.context() as patch:
+            like_kafka(site, patch, lambda: site.write("t", b"new"))
+            return site.run(describing.positions_by_name(site.old, "q", True))[PLACE].offset
+
+    assert start() <= 4
+    mutate(monkeypatch, describing._start_offsets, "await read() if ends else found", "found")
+    assert start() == 5
+
+
+@pytest.mark.parametrize("kind", ["backup", "mirror"])
+def test_a_replay_is_no_loss_but_a_trim_of_later_dead_letters_is(kind):
+    site, origin = Site(), (("__dlq.errors.topic", b"t"), ("__dlq.errors.partition", b"0"))
+    site.run(work(site, (0, 1, 2, 3)))
+    site.run(site.topic("dlq.t"))
+    site.run(configs.alter(site.old, configs.ConfigOwnerType.GROUP, {"q": {DEAD_LETTERS: "dlq.t"}}))
+    copy = getattr(site.process(), kind)()
+    site.run(copy.cycle())
+    site.run(site.write("dlq.t", Record(value=b"job", headers=origin)))
+    outcome = site.run(Replay(site.old, ShareQueue("t", "t", "q", "dlq.t")).run())
+    assert outcome.destinations == {"t": 1}
+    done = site.run(copy.cycle())
+    assert done.faults == [] and "dlq.t-0: the source has purged offset 0" in done.notices[0]
+    site.run(site.write("dlq.t", Record(value=b"job", headers=origin)))
+    site.run(site.old.delete_records("dlq.t", 0, 2))
+    assert [(each.kind, each.start) for each in site.run(copy.cycle()).faults] == [("overtaken", 1)]
 
 
 @pytest.mark.parametrize(

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from bench.backup_history import generate
 from metadata.cluster import scram_credentials
 from metadata.input.dates import iso
-from partitions.client import ClientError, TopicPartition, imports, offsets, topics, users
+from partitions.client import Client, ClientError, TopicPartition, imports, offsets, topics, users
 from partitions.copy.backup import history, layout, pruning, source, verification
 from partitions.copy.backup.plan import RestoreSelection
 from partitions.copy.backup.restore import BackupRestore, RestoreOptions
@@ -222,6 +222,19 @@ async def test_missing_users_are_a_difference_if_they_were_wanted_and_could_be_s
     restore = await site.restore(options=RestoreOptions(without_credentials=why == "as was asked"))
     (text,) = restore.differences + restore.plan.notices
     assert why in text and bool(restore.differences) == is_difference
+
+
+@simulated
+async def test_a_source_that_cannot_export_users_needs_no_passphrase(site, monkeypatch):
+    async def like_kafka(client, *arguments):
+        return {}
+
+    await users.import_credentials(site.old, [users.Credential("a", 1, 4096, *[bytes(32)] * 3)])
+    with monkeypatch.context() as patched:
+        patched.setattr(Client, "_own_versions", like_kafka)
+        await point(site)
+    restore = await site.restore()
+    assert restore.differences == [] and "cannot export" in restore.plan.notices[0]
 
 
 @simulated

@@ -1,0 +1,339 @@
+"""A source's housekeeping is no loss. Each rule is tried beside a real loss that resembles it."""
+
+from __future__ import annotations
+
+import pytest
+
+from partitions.client import TopicPartition, offsets, topics
+from partitions.copy import batches, copier
+from partitions.copy.backup import expiry, verification
+from partitions.copy.backup.restore import RestoreOptions
+from partitions.copy.backup.target import BackupTarget
+from partitions.copy.cluster import describing
+from partitions.copy.cluster.source import ClusterSource
+from partitions.copy.mirror.following import Mirror, MirrorTarget
+from partitions.copy.mirror.promotion import Promotion
+from partitions.copy.mirror.status import status
+from partitions.copy.model import CopyFaultKind
+from partitions.records import Record
+from partitions.testing.reading import bounds, latest, visible
+from partitions.testing.transactions import SimCommitter
+from tests.partitions.copy.kit import COMPACTED, SECOND_US, mutate, values
+from tests.partitions.copy.stories import settings_of
+from tests.partitions.copy.test_mirror import everything
+from tests.partitions.copy.test_rewinds import compact, cycles_of, snapshot, tell
+
+T0 = TopicPartition("t", 0)
+HOUR_MS = 3_600_000
+BOTH = pytest.mark.parametrize("kind", ["backup", "mirror"])
+
+
+def kinds(done):
+    return [fault.kind for fault in done.faults]
+
+
+# --- retention at a restore
+
+
+async def old_topic(site, settings, is_lifted, is_nightly=False, **choice):
+    """The topic keeps records for 10 hours. Its first record is older, its second expires 5 s after
+    the backup, and its third is new."""
+    await site.topic("t", 1, {"retention.ms": str(10 * HOUR_MS)} | settings)
+    now_ms = site.now_ms()
+    for age_ms in (11 * HOUR_MS, 10 * HOUR_MS - 5000, 0):
+        await site.write("t", bytes(400), at_ms=now_ms - age_ms)
+        if is_nightly or not age_ms:
+            await site.backup()
+    assert await bounds(site.old, "t") == (0, 3)
+    assert (await site.restore(topics={"t": "fresh"})).differences == []
+    assert (await settings_of(site.new, "fresh"))["retention.ms"] == str(10 * HOUR_MS)
+    await site.sleep(6 * SECOND_US)
+    differences = (await site.restore(**choice)).differences
+    drill = f"a drill can keep the value with `restore --config retention.ms={10 * HOUR_MS}`"
+    assert [drill in each for each in differences] == [True] * is_lifted
+    own = RestoreOptions(settings={"retention.ms": str(10 * HOUR_MS)})
+    kept = await site.restore(topics={"t": "kept"}, options=own)
+    await site.sleep(3 * SECOND_US)
+    assert await bounds(site.new, "t") == (0, 3)
+    has_lost = await bounds(site.new, "kept") != (0, 3)
+    assert kept.differences == [] and bool(kept.plan.notices) == has_lost
+    assert has_lost == is_lifted or choice
+
+
+BY_TIME, BY_SIZE = {"segment.ms": str(2 * HOUR_MS)}, {"segment.bytes": "1024"}
+
+
+@pytest.mark.parametrize("is_nightly", [False, True])
+@pytest.mark.parametrize(("settings", "is_lifted"), [({}, False), (BY_TIME, True), (BY_SIZE, True)])
+def test_retention_is_lifted_only_if_it_would_delete_a_segment(settings, is_lifted, is_nightly):
+    tell(old_topic, settings, is_lifted, is_nightly)
+
+
+def test_all_records_lift_retention_for_any_old_record():
+    tell(lambda site: old_topic(site, {}, True, all_records=True))
+
+
+async def overdue_segment(site, clock_error_ms, options, is_named):
+    """The source's next check of retention would have deleted the first segment."""
+    await site.topic("t", 1, {"retention.ms": str(10 * HOUR_MS)} | BY_TIME)
+    await site.sleep(SECOND_US)
+    for age_ms in (11, 5, 0):
+        await site.write("t", b"v", at_ms=site.now_ms() - age_ms * HOUR_MS)
+    process = site.process()
+    process.clock_error_ms = clock_error_ms
+    assert (await process.backup().cycle()).description.topics[0].partitions[0].start == 0
+    restore = await site.restore(options=RestoreOptions(settings=options))
+    assert len(restore.differences + restore.plan.notices) == is_named
+
+
+@pytest.mark.parametrize(
+    ("clock_error_ms", "options", "is_named"),
+    [(0, {}, False), (24 * HOUR_MS, {}, True), (0, {"retention.ms": str(4 * HOUR_MS)}, True)],
+)
+def test_a_segment_that_had_expired_lifts_nothing(clock_error_ms, options, is_named):
+    tell(overdue_segment, clock_error_ms, options, is_named)
+
+
+async def cut_before_a_young_record(site):
+    await site.topic("t", 1, {"retention.ms": "20000"})
+    await site.write("t", b"a")
+    time_ms = (await site.backup()).description.taken_ms + 1000
+    await site.write("t", b"b")
+    await site.sleep(10 * SECOND_US)
+    await site.write("t", b"too late")
+    await site.backup()
+    await site.sleep(12 * SECOND_US)
+    assert len((await site.restore(time_ms=time_ms)).differences) == 1
+
+
+def test_records_after_the_restored_time_keep_no_segment_alive():
+    tell(cut_before_a_young_record)
+
+
+# --- compaction
+
+
+async def cycle_after_compaction(site, copy):
+    """The source compacts the last record away after the cycle has noted its end."""
+    begin = copy.target.begin
+
+    async def compact_first(*arguments):
+        copy.target.begin = begin
+        await compact(site, b"hot")
+        return await begin(*arguments)
+
+    copy.target.begin = compact_first
+    assert (await copy.cycle()).faults == []
+    assert [(at.offset, at.last_batch) for at in copy.positions.values()] == [(2, None)]
+
+
+async def gap_at_the_end(site, kind):
+    await site.topic("t", 1, COMPACTED)
+    await site.write("t", Record(key=b"cold", value=b"1"))
+    await snapshot(site)  # The restart begins a new leader epoch.
+    await site.write("t", Record(key=b"hot", value=b"1"))
+    copy = getattr(site.process(), kind)()
+    await cycle_after_compaction(site, copy)
+    assert (await copy.cycle()).faults == []
+    if kind == "backup":
+        await site.restore()
+    assert latest(await visible(site.new, "t")) == latest(await visible(site.old, "t"))
+
+
+@BOTH
+def test_a_compacted_gap_is_no_truncation(kind):
+    tell(gap_at_the_end, kind)
+
+
+async def truncated_after_a_gap(site, kind):
+    """As after an unclean election in Kafka, the connection does not show that the log is new."""
+    await site.topic("t", 1, COMPACTED)
+    rewind = await snapshot(site)
+    await site.write("t", Record(key=b"lost", value=b"1"))
+    await site.write("t", Record(key=b"hot", value=b"1"))
+    copy = getattr(site.process(), kind)()
+    await cycle_after_compaction(site, copy)
+    await rewind()
+    for key in (b"a", b"b", b"c"):
+        await site.write("t", Record(key=key, value=b"1"))
+    source = copy._source
+    connection = await source._client.connect(site.source.bootstrap[0])
+    source._checked = {at: (connection, *rest) for at, (_, *rest) in source._checked.items()}
+    assert kinds(await copy.cycle()) == [CopyFaultKind.TRUNCATED]
+
+
+@BOTH
+def test_a_truncation_after_a_compacted_gap_is_found(kind):
+    tell(truncated_after_a_gap, kind)
+
+
+# --- purges
+
+
+async def purge_in_a_transaction(site, kind, commits):
+    """The copier asks for the group's offset while the transaction that commits it is undecided."""
+    await site.topic("t")
+    await site.write("t", b"0")
+    await offsets.commit(site.old, "streams", {T0: 1})
+    copy = cycles_of(site, kind, True)
+    await copy()
+    await site.write("t", b"1", b"2")
+    producer = site.source.transactional_producer("streams")
+    await producer.start()
+    await producer.commit_offsets(SimCommitter("streams"), {T0: 3})
+    await site.old.delete_records("t", 0, 3)
+
+    async def end():
+        await site.sleep(2 * SECOND_US)
+        await producer.end(commits=commits)
+
+    if commits is not None:
+        site.source.spawn(end())
+    done = await copy()
+    assert (kinds(done), len(done.notices)) == (([], 1) if commits else (["overtaken"], 0))
+
+
+@BOTH
+@pytest.mark.parametrize("commits", [True, False, None])
+def test_a_purge_is_judged_by_stable_offsets(kind, commits):
+    tell(purge_in_a_transaction, kind, commits)
+
+
+# --- first copies
+
+
+async def slow_copy(site, kind, trims, **options):
+    """Run a cycle that reads one record at a time. Whenever it has read, the source deletes the
+    next record too, `trims` times."""
+    process = site.process()
+    if kind == "backup":
+        copy = process.backup(rate=1024, **options)
+    else:
+        clients = process.client(site.source), process.client(site.target)
+        copy = Mirror(*clients, bytes_per_second=1024)
+    read, left = copy._source.read, [trims]
+
+    async def trimming(wanted, bytes_max):
+        for at, _ in wanted.values():
+            if left[0] and at.offset > at.first:
+                left[0] -= 1
+                await site.old.delete_records("t", 0, at.offset + 1)
+        return await read(wanted, bytes_max)
+
+    copy._source.read = trimming
+    return await copy.cycle()
+
+
+async def fill(site, count=30):
+    for _ in range(count):
+        await site.write("t", bytes(900))
+
+
+async def overtaken_first_copy(site, kind, trims):
+    await site.topic("t")
+    await fill(site)
+    done = await slow_copy(site, kind, trims)
+    assert kinds(done) == ["overtaken"] * (trims > copier.SKIPS_MAX)
+    assert len(done.notices) == min(trims, copier.SKIPS_MAX)
+    assert done.notices[0].startswith("t-0: the source has deleted offset 1 before they were")
+    if done.faults:
+        return
+    if kind == "backup":
+        verified = await verification.verify(site.process().repository)
+        assert verified.faults + verified.differences + (await site.restore()).differences == []
+    else:
+        outcome = await Promotion(site.old, site.new, everything).run(0)
+        assert outcome.is_open and done.notices[0] in outcome.notices
+    assert await visible(site.new, "t") == await visible(site.old, "t")
+
+
+@BOTH
+@pytest.mark.parametrize("trims", [1, copier.SKIPS_MAX, copier.SKIPS_MAX + 1])
+def test_a_first_copy_skips_ahead_a_few_times(kind, trims):
+    tell(overtaken_first_copy, kind, trims)
+
+
+async def overtaken_later_copy(site, kind, saved, **options):
+    await site.topic("t")
+    await fill(site, saved)
+    await cycles_of(site, kind, False)()
+    await fill(site, 6)
+    done = await slow_copy(site, kind, 1, **options)
+    assert (kinds(done), done.notices) == (["overtaken"], [])
+
+
+@BOTH
+@pytest.mark.parametrize("saved", [0, 1])
+def test_a_partition_that_has_caught_up_is_no_first_copy(kind, saved):
+    tell(overtaken_later_copy, kind, saved)
+
+
+def test_a_full_backup_is_no_first_copy():
+    tell(lambda site: overtaken_later_copy(site, "backup", 1, is_full=True))
+
+
+async def interrupted_first_copy(site):
+    await site.topic("t")
+    await fill(site, 6)
+    for _ in range(2):  # A copy that was deleted is a first copy again.
+        process = site.process()
+        clients = process.client(site.source), process.client(site.target)
+        site.source.spawn(Mirror(*clients, bytes_per_second=1024).cycle())
+        await site.sleep(2 * SECOND_US)
+        await process.kill()
+        end = (await bounds(site.new, "t"))[1]
+        await site.old.delete_records("t", 0, end + 1)
+        found = (await status(site.new, site.old, everything)).comparison
+        assert end and [each.verdict for each in found.findings if each.text][-1:] == ["behind"]
+        assert not found.texts("different")
+        done = await site.process().mirror().cycle()
+        assert done.faults == [] and f"offset {end} " in done.notices[0]
+        assert await values(site.new, "t") == await values(site.old, "t")
+        await fill(site, 8)
+        await site.old.delete_records("t", 0, (await bounds(site.new, "t"))[1] + 1)
+        found = (await status(site.new, site.old, everything)).comparison
+        assert "different" in [each.verdict for each in found.findings]
+        await topics.delete(site.new, "t")
+
+
+def test_a_restarted_mirror_knows_its_first_copies():
+    tell(interrupted_first_copy)
+
+
+MUTANTS = [
+    (expiry._loses_a_segment, "size + added > bytes_max", "False", (old_topic, BY_SIZE, True)),
+    (expiry._loses_a_segment, "time_ms - first_ms > ms_max", "False", (old_topic, BY_TIME, True)),
+    (expiry._loses_a_segment, "stored.end > span.end", "False", (cut_before_a_young_record,)),
+    (expiry.expires_at_once, "if expires else", "if False else", (overdue_segment, 0, {}, False)),
+    (batches.chunk_of, "end, -1, None", "end, epoch, None", (gap_at_the_end, "mirror")),
+    (ClusterSource.read, "result.epoch >= 0", "True", (truncated_after_a_gap, "mirror")),
+    (
+        describing.positions_by_name,
+        "stable=True",
+        "stable=False",
+        (purge_in_a_transaction, "mirror", True),
+    ),
+    (
+        copier.Copier._skips_ahead,
+        "task.skips += 1",
+        "pass",
+        (overtaken_first_copy, "mirror", copier.SKIPS_MAX + 1),
+    ),
+    (BackupTarget.begin, "in offers[1:]", "in ()", (overtaken_later_copy, "backup", 1)),
+    (
+        MirrorTarget._record_first_ends,
+        "known.get(key, end)",
+        "end",
+        (overtaken_later_copy, "mirror", 0),
+    ),
+]
+
+
+@pytest.mark.guard
+@pytest.mark.parametrize(
+    "function, right, wrong, story", MUTANTS, ids=[each[1] for each in MUTANTS]
+)
+def test_mutant_is_caught(function, right, wrong, story, monkeypatch):
+    mutate(monkeypatch, function, right, wrong)
+    with pytest.raises(AssertionError):
+        tell(*story)
