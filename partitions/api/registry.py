@@ -37,6 +37,7 @@ from partitions.api.admin import (
 )
 from partitions.api.admin.services import AdminServices
 from partitions.api.consumer_groups import (
+    activity,
     administration,
     consumer_protocol,
     membership,
@@ -193,6 +194,7 @@ CONSUMER_GROUPS: list[ServedApi[GroupServices]] = [
     _api(ApiKey.LEAVE_GROUP, 0, 5, membership.leave),
     _api(ApiKey.SYNC_GROUP, 0, 5, membership.sync),
     _api(ApiKey.DESCRIBE_GROUPS, 0, 6, administration.describe, administration.refuse_describe),
+    _api(ApiKey.DESCRIBE_GROUP_ACTIVITY, 0, 0, activity.handle),
     _api(ApiKey.LIST_GROUPS, 0, 5, administration.list_groups),
     _api(ApiKey.DELETE_GROUPS, 0, 3, administration.delete, administration.refuse_delete),
     _api(

@@ -124,6 +124,29 @@ async def describe(
     return {name: of(name) for name in names}
 
 
+async def of_producers(
+    client: Client, producers: Collection[int]
+) -> dict[int, DescribedTransaction]:
+    """Return what the known brokers can tell of these producers' transactions, by producer id.
+
+    Each broker is asked once, and one that fails is left out.
+    """
+
+    async def ask(node: int, to: Address) -> list[DescribedTransaction | ClientError]:
+        request = wire.list_transactions.ListTransactionsRequest(
+            producer_id_filters=sorted(producers)
+        )
+        names = [
+            each.transactional_id for each in (await client.send(to, request)).transaction_states
+        ]
+        return list((await _described(client, node, to, names)).values())
+
+    brokers = sorted(client.routes.brokers.items()) if producers else []
+    answers = await client.gather({node: ask(node, to) for node, to in brokers})
+    said = [each for some in answers.values() if isinstance(some, list) for each in some]
+    return {each.producer_id: each for each in said if isinstance(each, DescribedTransaction)}
+
+
 async def _listed(
     client: Client,
     node: int,

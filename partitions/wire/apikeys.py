@@ -129,6 +129,7 @@ class ApiKey(IntEnum):
     DESCRIBE_SHARE_PARTITION = 21090
     DESCRIBE_COMMITTED_SEQUENCE = 21091
     LIST_CLIENTS = 21100
+    DESCRIBE_GROUP_ACTIVITY = 21101
 
     @property
     def is_own(self) -> bool:

@@ -24,7 +24,12 @@ from partitions.errors import ErrorCode
 from partitions.tools.admin import groups
 from partitions.tools.admin.connecting import doing, failed_of, failure, retold, run
 from partitions.tools.admin.error_codes import code_name, type_of
-from partitions.tools.admin.group_rows import GroupDescription, MemberRow, SubtopologyRow
+from partitions.tools.admin.group_rows import (
+    GroupDescription,
+    MemberRow,
+    RebalancesRow,
+    SubtopologyRow,
+)
 from partitions.tools.admin.topic_partitions import PartitionSelection, why_unlisted
 from partitions.tools.errors import (
     Denied,
@@ -36,6 +41,7 @@ from partitions.tools.errors import (
     common_type,
     error_fields,
 )
+from partitions.tools.words import duration
 
 STATES = (
     "Stable",
@@ -75,6 +81,15 @@ _WORKERS = {
     "active": "ACTIVE",
     "standby": "STANDBY",
     "warmup": "WARMUP",
+}
+_TRANSACTIONS = {
+    "topic": "TOPIC",
+    "partition": "PARTITION",
+    "holds": "HOLDS",
+    "from_offset": "FROM OFFSET",
+    "transactional_id": "TRANSACTION",
+    "producer_id": "PRODUCER",
+    "open_s": "OPEN S",
 }
 _OUTCOME = {"outcome": "OUTCOME"}
 _TOPOLOGY = {"subtopology": "SUBTOPOLOGY", "sources": "SOURCES", "stores": "CHANGELOGS"}
@@ -163,6 +178,10 @@ def describe(
     In a partition where the group has no committed offset, all records count as lag, unless the
     group's consumers assign their partitions themselves.
 
+    If a group does not advance, see how often it has rebalanced and why, and the table of open
+    transactions. One that holds `records` stops consumers with read_committed. One that holds a
+    `commit` of the group's offset keeps a new owner of the partition from starting.
+
     The lag of a share group is the number of records that are not done yet. LOCKED counts the
     records that members have acquired now, and REDELIVERED those that had been delivered before.
     Both come from the leaders' admin.listener, and are `-` if that cannot be reached, or if no
@@ -205,8 +224,9 @@ async def _described(
 
 def _emit(document: GroupDescription, members: bool) -> None:
     record = {key: value for key, value in document.items() if not isinstance(value, list)}
-    del record["error_kind"], record["hidden_partitions"]
-    emit_record("table", {**record, "members": len(document["members"])})
+    del record["error_kind"], record["hidden_partitions"], record["rebalances"]
+    record["members"] = len(document["members"])
+    emit_record("table", record | _rebalances(document["rebalances"]))
     echo()
     if not members:
         more = _LOCKS if document["type"] == GroupProtocol.SHARE else _OWNERS
@@ -217,9 +237,28 @@ def _emit(document: GroupDescription, members: bool) -> None:
             "table", rows, _WORKERS if document["type"] == GroupProtocol.STREAMS else _MEMBERS
         )
     echo()
+    if document["open_transactions"]:
+        echo("Open transactions hold these partitions back (`quorate txn describe` tells more):")
+        emit_rows("table", document["open_transactions"], _TRANSACTIONS)
+        echo()
     if "topology" in document:
         emit_rows("table", [_short(part) for part in document["topology"]], _TOPOLOGY)
         echo()
+
+
+def _rebalances(found: RebalancesRow | None) -> dict[str, str]:
+    if found is None:
+        return {"rebalances": "unknown: the coordinator does not tell"}
+    lines = {"rebalances": f"{found['count']} in the last {duration(found['window_s'] * 1000)}"}
+    if (last := found["last"]) is not None:
+        lines["last_rebalance"] = f"{duration(last['s_ago'] * 1000)} ago: {last['cause']}"
+        if last["member"]:
+            lines["by_member"] = (
+                f"{last['member']} (client {last['client_id'] or '-'}, host {last['host'] or '-'})"
+            )
+        if last["client_reason"]:
+            lines["its_reason"] = last["client_reason"]
+    return lines
 
 
 def _assigned(row: MemberRow) -> dict[str, Any]:

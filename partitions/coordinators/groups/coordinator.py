@@ -368,6 +368,13 @@ class GroupCoordinator(PartitionCoordinator):
         return OffsetKey(group_id, *partition) in self._open
 
     @only_reads
+    def pending_offsets(self, group_id: str) -> Iterator[tuple[OffsetKey, int]]:
+        """Yield the keys of a group's offsets in open transactions, each with a producer id."""
+        for key in self._open.keys_of(group_id):
+            for producer_id in self._open.values_of(key):
+                yield key, producer_id
+
+    @only_reads
     def offsets(self, group_id: str) -> Mapping[TopicPartition, CommittedOffset]:
         """Return a group's committed offsets. Before sending them to a client, call `confirm`,
         which checks with a majority of replicas that this broker still leads the coordinator's
@@ -433,6 +440,7 @@ class GroupCoordinator(PartitionCoordinator):
         error = group.delete()
         if error is ErrorCode.NONE:
             self._emptied.pop(group_id, None)
+            self.rebalance_log.forget(group_id)
             keys = [OffsetKey(group_id, *partition) for partition in self.offsets(group_id)]
             late = sorted(k for k in self._appender.keys_of(group_id) if type(k) is OffsetKey)
             self._remove(dict.fromkeys([*keys, *self._open.keys_of(group_id)]), done, late=late)

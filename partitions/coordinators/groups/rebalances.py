@@ -1,4 +1,4 @@
-"""Describes why a group rebalances, and writes that to the broker's log."""
+"""Describes why a group rebalances, writes that to the broker's log, and remembers it."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ from typing import Final, NamedTuple, Protocol
 import structlog
 
 from raftlog.logs import LineLimit
+from raftlog.only_reads import only_reads
 from raftlog.seams import Reactor
 
 log = structlog.get_logger()
@@ -19,6 +20,10 @@ LINES_MAX: Final = 200
 CHARACTERS_MAX: Final = 255
 """In the log line about a rebalance, ids (of the group, member or client) and the client's stated
 reason are truncated to this length, because clients choose them."""
+MINUTE_US: Final = 60_000_000
+RECENT_MINUTES: Final = 10
+REMEMBERED_MAX: Final = 500
+"""A coordinator remembers the rebalances of this many groups: those that have rebalanced last."""
 
 
 class RebalanceCause(Enum):
@@ -62,30 +67,73 @@ class Rebalance(NamedTuple):
     """The client gave this reason in its JoinGroup or LeaveGroup request (KIP-800)."""
 
 
+class PastRebalance(NamedTuple):
+    """A rebalance as it is remembered, with its texts cut to CHARACTERS_MAX."""
+
+    at_us: int
+    cause: RebalanceCause
+    member: str
+    client_id: str
+    client_host: str
+    client_reason: str
+
+
 class RebalanceLog:
     """This logs one coordinator's rebalances, with a rate limit so that an unstable group cannot
-    flood the log."""
+    flood the log. It also counts them all, for `quorate group describe`."""
 
     def __init__(self, reactor: Reactor) -> None:
+        self._reactor = reactor
         self._limit = LineLimit(reactor, GROUP_LINES_MAX, LINES_MAX, _sum_up)
+        self._recent: dict[str, tuple[int, Counter[int], PastRebalance]] = {}
+        """Since when each group's rebalances are counted, their numbers by minute, and the last
+        one. The group that has rebalanced last comes last."""
+        self._since_us = reactor.now_us()
+        """A group that is not in `_recent` has not rebalanced since this time."""
+
+    @only_reads
+    def recent(self, group_id: str) -> tuple[int, int, PastRebalance | None]:
+        """Return how often a group has rebalanced lately, within how many microseconds, and its
+        last rebalance."""
+        now_us = self._reactor.now_us()
+        first = now_us // MINUTE_US - RECENT_MINUTES + 1
+        since_us, counts, last = self._recent.get(group_id, (self._since_us, Counter(), None))
+        count = sum(each for minute, each in counts.items() if minute >= first)
+        return count, now_us - max(since_us, first * MINUTE_US), last
+
+    def forget(self, group_id: str) -> None:
+        """Forget the rebalances of a deleted group."""
+        self._recent.pop(group_id, None)
+
+    def _remember(self, group_id: str, last: PastRebalance) -> None:
+        since_us, counts, _ = self._recent.pop(group_id, (self._since_us, Counter(), None))
+        minute = last.at_us // MINUTE_US
+        counts[minute] += 1
+        if len(counts) > RECENT_MINUTES:
+            del counts[min(counts)]
+        self._recent[group_id] = since_us, counts, last
+        if len(self._recent) > REMEMBERED_MAX:
+            self._since_us = self._recent.pop(next(iter(self._recent)))[2].at_us
 
     def write(self, group_id: str, kind: str, members: int, rebalance: Rebalance) -> None:
-        """Log that a rebalance has begun, unless the rate limit is exceeded."""
-        if not self._limit.may(group_id):
-            return
+        """Remember that a rebalance has begun, and log it unless the rate limit is exceeded."""
         cause, member, client, reason = rebalance
-        texts = {
+        given = {
             "member": member,
             "client_id": client.client_id if client else "",
             "client_host": client.client_host if client else "",
             "client_reason": reason,
         }
+        texts = {name: text[:CHARACTERS_MAX] for name, text in given.items()}
+        self._remember(group_id, PastRebalance(self._reactor.now_us(), cause, **texts))
+        if not self._limit.may(group_id):
+            return
         log.info(
             "group rebalances",
             group=group_id[:CHARACTERS_MAX],
             type=kind,
             cause=cause.value,
-            **{name: text[:CHARACTERS_MAX] for name, text in texts.items() if text},
+            **{name: text for name, text in texts.items() if text},
             members=members,
         )
 

@@ -68,7 +68,47 @@ class ProgressRow(TypedDict):
     error_kind: str | None
 
 
-class _Described(ProgressRow):
+class LastRebalanceRow(TypedDict):
+    """The cause of a group's last rebalance, and the member behind it, if there was one."""
+
+    s_ago: int
+    cause: str
+    member: str | None
+    client_id: str | None
+    host: str | None
+    client_reason: str | None
+
+
+class RebalancesRow(TypedDict):
+    """How often a group has rebalanced within the last `window_s` seconds."""
+
+    count: int
+    window_s: int
+    last: LastRebalanceRow | None
+
+
+class OpenTransactionRow(TypedDict):
+    """An open transaction that holds a group back in a partition."""
+
+    topic: str
+    partition: int
+    holds: str
+    """`records` if consumers with read_committed stop at `from_offset`. `commit` if it has sent an
+    offset of the group, for which a member that gets the partition waits."""
+    from_offset: int | None
+    producer_id: int | None
+    transactional_id: str | None
+    open_s: int | None
+
+
+class StallsRow(TypedDict):
+    """What may keep a group from advancing. `rebalances` is None if its coordinator cannot tell."""
+
+    rebalances: RebalancesRow | None
+    open_transactions: list[OpenTransactionRow]
+
+
+class _Described(ProgressRow, StallsRow):
     group: str
     type: str
     state: str

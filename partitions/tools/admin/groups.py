@@ -47,6 +47,7 @@ from partitions.tools.admin.group_rows import (
     StreamsGroupDescription,
     SubtopologyRow,
 )
+from partitions.tools.admin.group_stalls import stalls
 from partitions.tools.admin.topic_partitions import PartitionSelection, existing, offsets_failure
 from partitions.tools.errors import Failed, NotFound, TimedOut, common_type
 from partitions.tools.target import step_s
@@ -125,6 +126,7 @@ async def describe(client: Client, name: str, *, with_locks: bool = True) -> Gro
             "assignor": group.assignor or None,
             "coordinator": group.coordinator,
             **_progress(found, offsets),
+            **await stalls(client, name, found),
             "members": [_member_row(member) for member in group.members],
         }
 
@@ -259,6 +261,7 @@ async def _of_streams(
         "topology_epoch": None if about.topology is None else about.topology.epoch,
         "coordinator": group.coordinator,
         **_progress(found, _offset_rows(group, found)),
+        **await stalls(client, name, found),
         "members": list(map(_worker_row, group.members, about.members)),
         "topology": [_subtopology_row(part) for part in group.subtopologies],
     }

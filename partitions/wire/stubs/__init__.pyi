@@ -44,6 +44,7 @@ from . import describe_compaction as describe_compaction
 from . import describe_configs as describe_configs
 from . import describe_delays as describe_delays
 from . import describe_delegation_token as describe_delegation_token
+from . import describe_group_activity as describe_group_activity
 from . import describe_groups as describe_groups
 from . import describe_health as describe_health
 from . import describe_log_dirs as describe_log_dirs

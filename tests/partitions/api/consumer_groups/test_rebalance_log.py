@@ -9,7 +9,14 @@ import pytest
 from structlog.testing import capture_logs
 
 from partitions import wire
-from partitions.coordinators.groups.rebalances import GROUP_LINES_MAX, RebalanceCause
+from partitions.coordinators.groups.rebalances import (
+    CHARACTERS_MAX,
+    GROUP_LINES_MAX,
+    MINUTE_US,
+    REMEMBERED_MAX,
+    Rebalance,
+    RebalanceCause,
+)
 from raftlog.logs import WINDOW_US
 from tests.partitions.api.client import Client
 from tests.partitions.api.consumer_groups.test_consumer_protocol import beat_request, join_request
@@ -140,3 +147,19 @@ def test_a_group_that_never_rests_cannot_flood_the_log() -> None:
         services.reactor.advance(WINDOW_US)
     assert len(lines) == GROUP_LINES_MAX + 1
     assert (lines[-1]["most_from"], lines[-1]["lines"]) == ("new", 3)
+
+
+def test_what_is_remembered_is_bounded_and_says_how_far_back_it_goes() -> None:
+    services, _ = coordinating()
+    log, joined = services.groups.at(0).rebalance_log, Rebalance(RebalanceCause.JOINED, "m" * 999)
+    for _ in range(30):
+        services.reactor.advance(MINUTE_US)
+        for _ in range(GROUP_LINES_MAX + 5):
+            log.write("busy", "classic", 1, joined)
+    count, _, last = log.recent("busy")
+    assert (count, len(last.member)) == (10 * (GROUP_LINES_MAX + 5), CHARACTERS_MAX)
+    assert len(log._recent["busy"][1]) == 10
+    services.reactor.advance(1_000_000)
+    for number in range(REMEMBERED_MAX):
+        log.write(f"g{number}", "classic", 1, joined)
+    assert log.recent("busy") == (0, 1_000_000, None)
