@@ -12,10 +12,11 @@ import pytest
 
 ROOT = Path(__file__).resolve().parents[2]
 PACKAGES = "raftlog|metadata|partitions|cli|jepsen|bench|tests"
+FOLDERS = ("bench", "docs", "packaging", "tests")
 PAGES = sorted(
     [
         *ROOT.glob("*.md"),
-        *(page for top in ("docs", "packaging", "tests") for page in (ROOT / top).rglob("*.md")),
+        *(page for top in FOLDERS for page in (ROOT / top).rglob("*.md")),
     ]
 )
 
