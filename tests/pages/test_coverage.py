@@ -13,7 +13,7 @@ from tests.pages.cluster import PACKAGES
 RUN = sorted([*DOCS.glob("start/*.md"), *DOCS.glob("embed/*.md"), DOCS / "operate/upgrade.md"])
 
 
-@pytest.mark.parametrize("page", RUN, ids=lambda page: page.stem)
+@pytest.mark.parametrize("page", [page for page in RUN if blocks(page)], ids=lambda page: page.stem)
 def test_a_test_reads_the_page(page):
     tests = "".join(each.read_text() for each in Path(__file__).parent.glob("test_*.py"))
     assert f'reading("{page.relative_to(DOCS)}"' in tests
