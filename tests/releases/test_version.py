@@ -18,3 +18,9 @@ def test_the_page_on_upgrading_lists_every_release():
     page = (ROOT / "docs/operate/upgrade.md").read_text()
     for version, commit, level in (*RELEASES, (raftlog.__version__, "this one", LEVEL_MAX)):
         assert f"| {version} | {commit} | {level} |" in page
+
+
+def test_the_changelog_has_a_section_for_every_release():
+    page = (ROOT / "CHANGELOG.md").read_text()
+    for version, _, level in (*RELEASES, (raftlog.__version__, "this one", LEVEL_MAX)):
+        assert f"\n## {version}, feature level {level}\n" in page
