@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import errno
+import os
 import socket
 from collections import Counter
 from collections.abc import Iterable
@@ -48,6 +49,9 @@ def refusal(address: Address, problem: OSError, advice: str) -> Failed:
 
 def try_to_listen(address: Address) -> OSError | None:
     """Try to listen on an address, and return the error, or None if a broker could listen there."""
+    # macOS lets the probe bind beside a process that listens on all addresses, as Docker does.
+    if system.is_listening((address.host, address.port)):
+        return OSError(errno.EADDRINUSE, os.strerror(errno.EADDRINUSE))
     with socket.socket() as probe:
         # As the broker does: connections of a former run in TIME_WAIT don't prevent binding.
         probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)

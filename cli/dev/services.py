@@ -63,6 +63,8 @@ class Service:
 
     def __post_init__(self) -> None:
         try:
+            if self.port and (problem := ports.try_to_listen(Address(HOST, self.port))):
+                raise problem
             self.listener = socket.create_server((HOST, self.port), backlog=BACKLOG)
         except OSError as error:
             if self.option:

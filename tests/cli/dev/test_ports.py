@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import socket
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 
 import pytest
 
 from cli.commands.dev import _services, welcome
-from cli.dev import directories, services
+from cli.dev import directories, ports, services
 from cli.dev import plan as plans
 from cli.dev.options import DevOptions
 from cli.dev.supervisor import Supervisor
@@ -16,8 +16,10 @@ from cli.exits import ExitCode
 from metadata.settings.loading import load_settings
 from partitions.tools.client_settings import dev_registry
 from partitions.tools.client_settings.registries import RegistrySettings
+from partitions.tools.errors import PreconditionFailed
 from partitions.tools.registry_client.connecting import _agreed
 from raftlog import free_ports
+from raftlog.addresses import Address
 
 
 @pytest.fixture
@@ -83,6 +85,16 @@ def test_a_chosen_port_that_is_taken_is_refused(quorate, tmp_path, taken, option
     assert result.code == ExitCode.PRECONDITION
     assert f"port {taken} is in use" in result.err and f"{option} 0 picks" in result.err
     assert not list(tmp_path.glob("broker-*"))
+
+
+def test_a_port_is_taken_even_if_it_can_be_bound(taken, monkeypatch):
+    """As on macOS, beside a process that listens on all addresses."""
+    bind = socket.socket.bind
+    monkeypatch.setattr(socket.socket, "bind", lambda self, address: bind(self, (address[0], 0)))
+    with pytest.raises(PreconditionFailed, match=f"port {taken} is in use"):
+        ports.check([Address(plans.HOST, taken)])
+    with closing(services.Service("console", taken, [])) as console:
+        assert console.taken_port == taken
 
 
 def test_ports_that_cannot_be_are_refused(quorate, tmp_path):
