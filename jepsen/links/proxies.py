@@ -52,6 +52,9 @@ class Proxies(Links):
         hosts = [*range(1, nodes + 1), CLIENT]
         self._thread = thread
         self._pids: dict[int, int] = {}
+        self.only_for_clients: set[int] = set()
+        """The ports to which no node connects. That spares asking for the owners of connections,
+        which without /proc takes a run of `lsof`."""
         self._is_bypassed = True
         self._aliases = _has_aliases()
         self._directions: dict[Link, Direction] = {
@@ -71,7 +74,8 @@ class Proxies(Links):
 
     def _directions_of(self, node: int, address: Address, client: Address) -> Directions:
         nodes = {pid: each for each, pid in list(self._pids.items())}
-        pid = system.owner_of(client, address, nodes)
+        is_client = address[1] in self.only_for_clients
+        pid = None if is_client else system.owner_of(client, address, nodes)
         other = CLIENT if pid is None else nodes[pid]
         if other not in (CLIENT, node):
             self._is_bypassed = False
@@ -87,6 +91,15 @@ class Proxies(Links):
 
     def is_bypassed(self) -> bool:
         return self._is_bypassed
+
+    def release(self) -> None:
+        """Deliver at once all data that a relay or a slow link has delayed."""
+
+        def release() -> None:
+            for direction in self._directions.values():
+                direction.release()
+
+        self._thread.call(release)
 
     def _apply(self) -> None:
         cut, slow, reorder = self._all("cut"), self._all("slow"), self._all("reorder")

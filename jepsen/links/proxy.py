@@ -57,6 +57,8 @@ class Direction:
         self.hits = Counter[str]()
         """Counts how often data was held back (`cut`), delayed (`slow`) or overtaken
         (`reorder`)."""
+        self.released = trio.Event()
+        """The event that ends the delay of the data that is queued now."""
         self._healed = trio.Event()
         self._healed.set()
 
@@ -71,6 +73,11 @@ class Direction:
             self._healed.set()
         elif not self.is_cut:
             self._healed = trio.Event()
+
+    def release(self) -> None:
+        """Deliver all delayed data now. Call it in the proxies' thread."""
+        self.released.set()
+        self.released = trio.Event()
 
     async def until_healed(self) -> None:
         while self.is_cut:
@@ -103,8 +110,9 @@ class DeliveryQueue:
     def __init__(self, direction: Direction, stream: trio.abc.SendStream) -> None:
         self._direction = direction
         self._stream = stream
-        self._due = 0.0
-        self._put, self._parts = trio.open_memory_channel[tuple[float, bytes]](WAITING_MAX)
+        self._put, self._parts = trio.open_memory_channel[tuple[float, bytes, trio.Event]](
+            WAITING_MAX
+        )
 
     async def put(self, data: bytes, after_s: float = 0.0) -> None:
         """Queue `data` for the proxy to send on, after `after_s` seconds plus any injected latency.
@@ -114,16 +122,15 @@ class DeliveryQueue:
             self._direction.hits["slow"] += 1
         if self._direction.is_cut:
             self._direction.hits["cut"] += 1
-        # A random delay must not reorder a TCP stream: no chunk is due before the one ahead of it.
-        self._due = max(self._due, due)
-        await self._put.send((self._due, data))
+        await self._put.send((due, data, self._direction.released))
 
     async def deliver(self) -> None:
         """Send the data that the proxy has queued for one side of a connection, subject to the
         injected network faults. Return at the end of the stream."""
-        async for due, data in self._parts:
+        async for due, data, released in self._parts:
             if due > trio.current_time():
-                await trio.sleep_until(due)
+                with trio.move_on_at(due):
+                    await released.wait()
             await self._direction.until_healed()
             if not data:
                 return
@@ -197,7 +204,7 @@ class Proxy:
     ) -> None:
         """Create a proxy from `listen` to the server at `target`. Given a client's address,
         `directions` returns the state (cut, delayed or reordered) of both directions of that
-        client's link."""
+        client's link. It may block, and is called in another thread."""
         self._target = target
         self._relay = relay
         self._directions = directions
@@ -209,7 +216,7 @@ class Proxy:
     async def run(self, task_status: trio.TaskStatus[None]) -> None:
         """Run the proxy until cancelled. `task_status` is notified after the first check of whether
         the target server is listening."""
-        await self._bind()
+        socket.create_server(self.address).close()  # Fail now if the port is taken.
         try:
             self._look()
             task_status.started()
@@ -217,28 +224,24 @@ class Proxy:
                 while True:
                     if self._accepting is None:
                         await trio.sleep(RETRY_S)
-                        self._look()
+                        with suppress(OSError):  # somebody else has the port for now
+                            self._look()
                     else:
-                        await self._accept(nursery, self._accepting)
-                        self._socket.close()  # the portable way to stop listening
-                        await self._bind()
+                        with self._socket:
+                            await self._accept(nursery, self._accepting)
         finally:
-            self._socket.close()
-
-    async def _bind(self) -> None:
-        self._socket = trio.socket.socket()
-        try:
-            self._socket.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-            await self._socket.bind(self.address)
-        except BaseException:
-            self._socket.close()
-            raise
+            if self._accepting is not None:
+                self._socket.close()
 
     def _look(self) -> None:
-        """Check whether the target server is listening, and if so, start accepting connections for
-        it."""
+        """Start to listen if the target server does.
+
+        Until then the port is not even bound: macOS drops connections to a bound port that does not
+        listen, where Linux refuses them.
+        """
         if system.is_listening(self._target):
-            self._socket.listen(BACKLOG)
+            listener = socket.create_server(self.address, backlog=BACKLOG)
+            self._socket = trio.socket.from_stdlib_socket(listener)
             self._accepting = trio.CancelScope()
 
     def _refuse(self) -> None:
@@ -260,7 +263,7 @@ class Proxy:
     async def _serve(self, client: trio.SocketStream, address: Address) -> None:
         async with client:
             try:
-                directions = self._directions(address)
+                directions = await trio.to_thread.run_sync(self._directions, address)
                 await directions.until_healed()
                 if system.has_closed(client.socket.fileno()):
                     return  # none of its data ever got through

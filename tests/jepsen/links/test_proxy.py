@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import socket
+import threading
 from collections.abc import Iterable, Iterator
 from functools import partial
 
@@ -103,6 +104,8 @@ def test_clients_are_refused_while_nobody_listens(proxies: ProxyThread, server: 
     with pytest.raises(ConnectionResetError), connect(proxy) as client:
         client.recv(1)  # unless the reset arrived before `connect` returned
     wait_for(lambda: is_refused(proxy), PATIENCE_S, "the proxy to stop listening")
+    with socket.socket() as probe:  # On macOS, a port that is only bound drops connections.
+        probe.bind(proxy.address)
     server.start()
     wait_for(lambda: not is_refused(proxy), PATIENCE_S, "the proxy to listen again")
 
@@ -186,6 +189,42 @@ async def test_data_overtakes_earlier_data_of_its_connection(
         await way.put(data.encode())
     await way.deliver()
     assert b"".join(data for _, data in arrivals.seen) == arrive.encode()
+
+
+async def test_delayed_data_can_be_released(autojump_clock: MockClock) -> None:
+    line, arrivals = Direction(), Arrivals()
+    way = DeliveryQueue(line, arrivals)
+    await way.put(b"a", after_s=600)
+    await way.put(b"b", after_s=600)
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(way.deliver)
+        await trio.sleep(1)
+        line.release()
+        await way.put(b"c", after_s=5)
+        await way.put(b"")
+    assert arrivals.seen == [(1, b"a"), (1, b"b"), (6, b"c")]
+
+
+def test_a_slow_search_for_an_owner_holds_up_no_other_connection(
+    proxies: ProxyThread, server: Server
+) -> None:
+    searching, found = threading.Event(), threading.Event()
+
+    def like_lsof(_: Address) -> Directions:
+        searching.set()
+        found.wait(2 * PATIENCE_S)
+        return Directions(Direction(), Direction())
+
+    slow, other = (
+        proxies.open(HERE, server.address, directions=like_lsof),
+        proxies.open(HERE, server.address),
+    )
+    with connect(slow):
+        assert searching.wait(PATIENCE_S)
+        with connect(other) as client, server.accept() as accepted:
+            client.sendall(b"a")
+            assert accepted.recv(1) == b"a"
+        found.set()
 
 
 def test_who_takes_nothing_is_sent_no_more(proxies: ProxyThread, server: Server) -> None:
