@@ -8,7 +8,7 @@ run more than once.
 - `goals`: the table beside Apache Kafka, etcd and the last release, for both builds.
 - `counts`: calls, passes, messages, system calls and copies for one operation.
 - `endurance`: all features at once for an hour; it fails if something is lost or grows.
-- `start`: how soon a new cluster serves.
+- `start`: how soon a new cluster serves. `python -m bench.fixture`: the same for tests' brokers.
 - `cluster` and `kafka`: three brokers of ours, and of Apache Kafka.
 - `large`: terabytes, old data on slow disks, and starts with many partitions.
 - `many_brokers`: messages, bytes and calls of each broker in large simulated clusters.

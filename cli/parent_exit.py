@@ -6,6 +6,9 @@ import os
 import signal
 import threading
 
+END_OF_INPUT = b"\x04"
+"""A parent sends this if closing the pipe may not be enough, because it has forked."""
+
 
 def stop_with_stdin() -> None:
     """Send SIGTERM to this process once its standard input reaches EOF, as when the parent
@@ -14,6 +17,6 @@ def stop_with_stdin() -> None:
 
 
 def _terminate_at_end() -> None:
-    while os.read(0, 4096):
+    while (data := os.read(0, 4096)) and END_OF_INPUT not in data:
         pass
     os.kill(os.getpid(), signal.SIGTERM)

@@ -10,11 +10,12 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Generator, Iterator
-from contextlib import ExitStack, nullcontext, suppress
+from contextlib import ExitStack, contextmanager, nullcontext, suppress
+from functools import partial
 from importlib import import_module
 from pathlib import Path
 from types import ModuleType
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 import pytest
 
@@ -22,10 +23,12 @@ if TYPE_CHECKING:
     from partitions.testbroker import Kafka
 
 MARKERS = (
-    "bad_day(brokers=3): the test can inject faults into the brokers of `kafka`, for example "
-    '`kafka.kill_leader("orders")`',
-    "nemesis(seed=None, faults=..., brokers=3): brokers crash, pause and are partitioned while "
-    "the test runs, in an order from the seed",
+    "kafka_broker(settings=None, secure=False): `kafka` is a broker with these settings, or with "
+    "TLS, SCRAM and ACLs",
+    "bad_day(brokers=3, settings=None, secure=False): the test can inject faults into the brokers "
+    'of `kafka`, for example `kafka.kill_leader("orders")`',
+    "nemesis(seed=None, faults=..., brokers=3, settings=None, secure=False): brokers crash, pause "
+    "and are partitioned while the test runs, in an order from the seed",
 )
 TOO_SHORT = (
     "the test ended before its first fault, so it shows nothing of faults: "
@@ -44,10 +47,33 @@ OTHER_SIZE = (
     "the test asks for brokers={}, but uses `kafka_broker`, which has {} for the whole session: "
     "give all marked tests that use it the same number"
 )
-ARGUMENTS = {"bad_day": ("brokers",), "nemesis": ("seed", "faults", "brokers")}
+OF_THE_SESSION = (
+    "the test's mark has `settings` or `secure`, but it uses `kafka_broker`, which runs for the "
+    "whole session: use only `kafka`, or put `kafka_settings` or `kafka_secure` into pytest's "
+    "settings"
+)
+DELETED = "topic {topic!r} was deleted after {test}{more}, while group {group!r} still read it"
+CURE = (
+    "Such a consumer may miss the records of later tests. Close it before its test ends. If it "
+    "runs for the whole session, create its topics in a fixture that uses `kafka_broker`, or with "
+    "`kafka_apply`."
+)
+ARGUMENTS = {"kafka_broker": (), "bad_day": ("brokers",), "nemesis": ("seed", "faults", "brokers")}
+KEYWORDS = ("settings", "secure")
+"""The arguments that all marks have, only by name."""
 BROKERS = 3
-_configs: list[pytest.Config] = []
-"""This has the configuration of each pytest run in this process, the innermost run last."""
+FURTHER_MAX = 2
+"""At most this many clusters with other settings than the session's are kept running."""
+_configs: list[pytest.Config] = getattr(sys.modules.get(f"_quorate.{__name__}"), "_configs", [])
+"""The configuration of each pytest run in this process, the innermost run last. A project that
+imports the fixtures by their public name gets a second copy of this module, which shares it."""
+
+
+class Options(NamedTuple):
+    """How brokers are set up. Tests with equal options share them."""
+
+    settings: frozenset[tuple[str, str]] = frozenset()
+    secure: bool = False
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -60,6 +86,8 @@ def pytest_addoption(parser: pytest.Parser, pluginmanager: pytest.PytestPluginMa
         return
     pluginmanager.register(Faults(), Faults.NAME)
     parser.addini("kafka_apply", "A file of `quorate apply` for the Kafka brokers, below rootdir.")
+    parser.addini("kafka_settings", "Settings of the Kafka brokers, as NAME=VALUE.", "linelist")
+    parser.addini("kafka_secure", "Give the Kafka brokers TLS, SCRAM and ACLs.", "bool", False)
     parser.getgroup("kafka").addoption(
         "--nemesis-seed",
         type=int,
@@ -84,11 +112,23 @@ def kafka_broker() -> Iterator[Kafka]:
     this fixture, the fixture is the cluster into which the faults are injected.
     """
     faults = _faults(_configs[-1]) if _configs else Faults()
-    size = faults.shared_size
-    with nullcontext(faults.cluster(size)) if size else _testbroker().kafka_broker() as broker:
-        if faults.is_shared:  # Otherwise `kafka` makes the topics anew for each test.
-            _apply(_configs[-1], broker)
-        yield broker
+    with _refusals():
+        options = _of_session(_configs[-1]) if _configs else Options()
+        broker = faults.cluster(faults.shared_size, options)
+    if faults.is_shared:  # Otherwise `kafka` makes the topics anew for each test.
+        _apply(_configs[-1], broker)
+    yield broker
+    if not _configs:  # The project has imported only the fixtures, without the hooks.
+        faults.pytest_sessionfinish()
+
+
+@contextmanager
+def _refusals() -> Iterator[None]:
+    """Fail the test with only the message of a ValueError, which says what to change."""
+    try:
+        yield
+    except ValueError as error:
+        raise pytest.fail.Exception(str(error), pytrace=False) from None
 
 
 def _apply(config: pytest.Config, broker: Kafka) -> None:
@@ -104,11 +144,8 @@ def _kafka_faults(request: pytest.FixtureRequest) -> Iterator[Kafka]:
     """Provide the Kafka cluster for a test with one of the fault injection marks, `bad_day` or
     `nemesis`, and end all faults after the test."""
     faults = _faults(request.config)
-    try:
-        size = faults.size_for(request.node)
-    except ValueError as error:
-        raise pytest.fail.Exception(str(error), pytrace=False) from None
-    brokers = faults.cluster(size)
+    with _refusals():
+        brokers = faults.cluster(faults.size_for(request.node), _of_test(request.node))
     brokers.begin_test()
     faults.brokers[request.node] = brokers
     yield brokers
@@ -121,19 +158,32 @@ def kafka(request: pytest.FixtureRequest) -> Iterator[Kafka]:
 
     `kafka.bootstrap` is its address, and `kafka.schema_registry` the URL of an empty registry.
     """
-    is_marked = _is_marked(request.node)
-    broker: Kafka = request.getfixturevalue("_kafka_faults" if is_marked else "kafka_broker")
-    before = broker.topics()
+    faults, item, is_marked = _faults(request.config), request.node, _is_marked(request.node)
+    with _refusals():
+        options = _of_test(item)
+        is_own = not is_marked and options != _of_session(request.config)
+        own = faults.cluster(0, options) if is_own else None
+    broker: Kafka = own or request.getfixturevalue("_kafka_faults" if is_marked else "kafka_broker")
+    before = broker._admin.snapshot()
+
+    def clean_up() -> None:
+        if is_marked or (faults.shared_size and not is_own):
+            broker.heal()
+        broker._end_rebalances()
+        faults.still_read |= broker._admin.restore(before, has_failed=faults.has_failed)
+
     # Brokers validate records only against `_schemas`, where the session has the file's schemas.
-    shares_schemas = request.config.getini("kafka_apply") and "_schemas" in before
+    shares_schemas = request.config.getini("kafka_apply") and "_schemas" in before.topics
     try:
         with nullcontext() if shares_schemas else broker.own_schema_registry():
             _apply(request.config, broker)
             yield broker
     finally:
-        if is_marked or _faults(request.config).shared_size:
-            broker.heal()
-        broker.delete_topics(broker.topics() - before)
+        try:
+            clean_up()
+        except (Exception, pytest.fail.Exception):  # The test's time may have run out just now.
+            clean_up()
+            raise
 
 
 def _faults(config: pytest.Config) -> Faults:
@@ -142,7 +192,7 @@ def _faults(config: pytest.Config) -> Faults:
 
 
 def _is_marked(item: pytest.Item) -> bool:
-    return any(map(item.get_closest_marker, ARGUMENTS))
+    return any(map(item.get_closest_marker, ("bad_day", "nemesis")))
 
 
 def _shares(item: pytest.Item) -> bool:
@@ -150,13 +200,14 @@ def _shares(item: pytest.Item) -> bool:
 
 
 def _arguments(item: pytest.Item) -> dict[str, Any]:
-    """Return the arguments of a test's `bad_day` and `nemesis` marks by name. Raises ValueError if
-    one is invalid."""
+    """Return the arguments of a test's marks by name. Raises ValueError if one is invalid."""
     found: dict[str, Any] = {}
     for name, known in ARGUMENTS.items():
         if mark := item.get_closest_marker(name):
-            if len(mark.args) > len(known) or mark.kwargs.keys() - known[len(mark.args) :]:
-                raise ValueError(f"the mark `{name}` takes only {', '.join(known)}, each once")
+            by_name = (*known[len(mark.args) :], *KEYWORDS)
+            if len(mark.args) > len(known) or mark.kwargs.keys() - by_name:
+                names = ", ".join([*known, *(f"{each}=" for each in KEYWORDS)])
+                raise ValueError(f"the mark `{name}` takes only {names}, each once")
             found |= dict(zip(known, mark.args, strict=False), **mark.kwargs)
     size = found.get("brokers", BROKERS)
     if type(size) is not int or size < 1:
@@ -166,9 +217,36 @@ def _arguments(item: pytest.Item) -> dict[str, Any]:
     return found
 
 
+def _of_session(config: pytest.Config) -> Options:
+    settings = {}
+    for line in config.getini("kafka_settings"):
+        name, equals, value = line.partition("=")
+        if not equals:
+            raise ValueError(f"kafka_settings: {line!r} is not NAME=VALUE")
+        settings[name.strip()] = value.strip()
+    return Options(frozenset(settings.items()), config.getini("kafka_secure"))
+
+
+def _of_test(item: pytest.Item) -> Options:
+    """Return the session's options, changed by the marks of the test's module, its class and
+    itself, in this order. Raises ValueError."""
+    _arguments(item)
+    session = _of_session(item.config)
+    settings, secure = dict(session.settings), session.secure
+    for mark in reversed(list(item.iter_markers())):
+        if mark.name in ARGUMENTS and mark.kwargs.keys() & KEYWORDS:
+            if _shares(item):
+                raise ValueError(OF_THE_SESSION)
+            settings |= _testbroker()._as_text(mark.kwargs.get("settings"))
+            secure = mark.kwargs.get("secure", secure)
+    if not isinstance(secure, bool):
+        raise ValueError(f"secure={secure!r} is neither True nor False")
+    return Options(frozenset(settings.items()), secure)
+
+
 class Faults:
-    """The pytest hooks that inject faults into tests marked `bad_day` or `nemesis`. They are
-    registered once, even if a project also imports this module by its public name."""
+    """The pytest hooks that keep the session's clusters, and inject faults into marked tests.
+    They are registered once, even if a project also imports this module by its public name."""
 
     NAME = "quorate-faults"
 
@@ -180,19 +258,85 @@ class Faults:
         number of brokers in that fixture's cluster. Otherwise it is 0."""
         self.brokers: dict[pytest.Item, Kafka] = {}
         self._seeds: dict[pytest.Item, int] = {}
-        self._clusters: dict[int, Kafka] = {}
-        self._running = ExitStack()
+        self.has_failed = False
+        """Whether the current test has failed."""
+        self.still_read: set[tuple[str, str]] = set()
+        """Each topic that the current clean-up has deleted under a live group: (group, topic)."""
+        self._deleted_after: dict[tuple[str, str], list[str]] = {}
+        """The tests after which that has happened, by group and topic."""
+        self._clusters: dict[tuple[int, Options], tuple[Kafka, ExitStack]] = {}
+        """The running clusters by size and options, the most recently used last."""
+        self._refused: dict[tuple[int, Options], str] = {}
 
-    def cluster(self, size: int) -> Kafka:
-        """Return the cluster of `size` brokers that this pytest session's fault injection tests
-        share, and start it at its first use."""
-        if size not in self._clusters:
-            self._clusters[size] = self._running.enter_context(_testbroker().bad_day(size))
-        return self._clusters[size]
+    def cluster(self, size: int, options: Options) -> Kafka:
+        """Return the cluster of `size` brokers with faults, or for 0 the plain broker, and start it
+        if it is not running. Raises ValueError if its settings are refused."""
+        key = size, options
+        if key in self._refused:
+            raise ValueError(self._refused[key])
+        if key not in self._clusters:
+            self._make_room(options)
+            module, stack = _testbroker(), ExitStack()
+            start = partial(module.bad_day, size) if size else module.kafka_broker
+            try:
+                started = start(settings=dict(options.settings), secure=options.secure)
+                self._clusters[key] = stack.enter_context(started), stack
+            except ValueError as error:
+                self._refused[key] = str(error)
+                raise
+        self._clusters[key] = self._clusters.pop(key)
+        return self._clusters[key][0]
+
+    def _make_room(self, options: Options) -> None:
+        """Stop the least recently used further cluster, if one with `options` would be too many."""
+        session = _of_session(_configs[-1]) if _configs else Options()
+        further = [key for key in self._clusters if key[1] != session]
+        if options != session and len(further) >= FURTHER_MAX:
+            self._clusters.pop(further[0])[1].close()
 
     @pytest.hookimpl(trylast=True)
     def pytest_sessionfinish(self) -> None:
-        self._running.close()
+        with ExitStack() as stopping:
+            while self._clusters:
+                stopping.push(self._clusters.popitem()[1][1])
+
+    @pytest.hookimpl(hookwrapper=True)
+    def pytest_fixture_setup(self, fixturedef: Any, request: Any) -> Generator[None, Any, None]:
+        """Let the next test start `kafka_broker` again if this one has run out of time meanwhile.
+        pytest would keep the failure for the whole session."""
+        outcome = yield
+        if fixturedef.argname == "kafka_broker" and fixturedef.func.__module__ == __name__:
+            if outcome.excinfo:
+                fixturedef.finish(request)
+
+    @pytest.hookimpl(tryfirst=True)
+    def pytest_runtest_setup(self, item: pytest.Item) -> None:
+        self.has_failed = False
+        if _shares(item) and any(map(item.get_closest_marker, ARGUMENTS)):
+            with _refusals():
+                _of_test(item)
+
+    @pytest.hookimpl(trylast=True)
+    def pytest_runtest_teardown(self) -> None:
+        """End the rebalances of a test that has used only `kafka_broker`."""
+        for cluster, _ in self._clusters.values():
+            cluster._end_rebalances()
+
+    def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
+        for group, topic in getattr(report, "kafka_still_read", ()):
+            self._deleted_after.setdefault((group, topic), []).append(report.nodeid)
+
+    def pytest_terminal_summary(self, terminalreporter: Any) -> None:
+        """Name the topics that were deleted under live groups. A Python warning would fail the
+        projects that forbid warnings."""
+        if self._deleted_after:
+            terminalreporter.section("Kafka topics deleted under live consumers", yellow=True)
+            for (group, topic), (test, *others) in self._deleted_after.items():
+                more = f" and {len(others)} more" if others else ""
+                terminalreporter.line(
+                    DELETED.format(topic=topic, test=test, more=more, group=group)
+                )
+            terminalreporter.line(CURE)
 
     def pytest_configure(self, config: pytest.Config) -> None:
         for marker in MARKERS:
@@ -250,7 +394,11 @@ class Faults:
             except (Exception, pytest.fail.Exception):
                 call.excinfo = call.excinfo or pytest.ExceptionInfo.from_current()
         outcome = yield
-        if story and (report := outcome.get_result()).failed:
+        report = outcome.get_result()
+        self.has_failed |= call.excinfo is not None
+        if self.still_read:  # The report carries it from a worker of xdist to the summary.
+            report.kafka_still_read, self.still_read = sorted(self.still_read), set()
+        if story and report.failed:
             report.sections.append(("Faults of the Kafka brokers", "\n".join(story)))
 
     def _finish(self, item: pytest.Item, story: list[str], *, has_passed: bool) -> None:

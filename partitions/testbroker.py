@@ -11,22 +11,22 @@ from __future__ import annotations
 
 import json
 import os
+import secrets
 import subprocess
 import tempfile
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import ExitStack, closing, contextmanager, suppress
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import ExitStack, contextmanager, suppress
 from functools import cached_property, partial
 from pathlib import Path
 from runpy import run_path
 from threading import Lock
-from time import monotonic
 from typing import IO, TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
-    from confluent_kafka.admin import AdminClient
+    from .fixture.admin import FixtureAdmin
+    from .fixture.rebalance import JoiningConsumer
 
 STOP_S = 20.0
-ADMIN_S = 30.0
 OWN_CLIENT = "quorate-fixture"
 ONE_BROKER = (
     "dev",
@@ -36,10 +36,19 @@ ONE_BROKER = (
     "--stop-with-stdin",
     "--output=json",
 )
-OF_CLIENTS = ("--timeout=60", "--profile=none", f"--client-config={os.devnull}")
+OF_CLIENTS = ("--timeout=60", "--profile=none")
 REGISTRY = (
     *("registry", "serve", "--listen=127.0.0.1:0", "--stop-with-stdin", "--output=json"),
     *OF_CLIENTS,
+)
+_ADMIN = "admin"
+_LIBRARIES = ("confluent-kafka", "aiokafka", "kafka-python", "schema-registry")
+_END_OF_INPUT = b"\x04\n"
+_USAGE = 2
+"""The exit code of a command that refuses its arguments."""
+_NOT_SECURE = (
+    "these brokers have no users. Set `kafka_secure = true` in pytest's settings, or give "
+    "`secure=True` to the test's mark, to `kafka_broker()` or to `bad_day()`"
 )
 
 
@@ -69,6 +78,69 @@ class Kafka:
         self._registries: list[_Registry] = []
         """This is a stack with one schema registry for each open `own_schema_registry` block."""
         self._turn = Lock()
+        self._own_bootstrap = bootstrap
+        """The addresses for the fixture's own requests, which meet no proxy and do not count as the
+        test's."""
+        self._client_config = os.devnull
+        """The file with the super user's client settings, in the secure mode."""
+        self._security: dict[str, str] = {}
+        """The settings of TLS and SASL from that file."""
+        self._rebalances: list[JoiningConsumer] = []
+
+    def client_settings(
+        self, library: str = "confluent-kafka", *, user: str | None = None
+    ) -> dict[str, Any]:
+        """Return the settings with which a client connects: the address, and in the secure mode
+        also TLS and the credentials of `user`, by default of a super user.
+
+        `library` is `confluent-kafka`, `aiokafka`, `kafka-python`, or `schema-registry` for
+        confluent-kafka's `SchemaRegistryClient`. `user` is a name from `create_user`.
+        """
+        if library not in _LIBRARIES:
+            raise ValueError(f"{library!r} is not one of {', '.join(_LIBRARIES)}")
+        security = dict(self._security)
+        if user not in (None, _ADMIN):
+            if user not in self._admin.passwords:
+                raise ValueError(f"there is no user {user!r}: `create_user` makes one")
+            security |= {"sasl.username": user, "sasl.password": self._admin.passwords[user]}
+        if library == "confluent-kafka":
+            return {"bootstrap.servers": self.bootstrap, **security}
+        if library == "schema-registry":
+            return {"url": self.schema_registry, **(security and _for_registry(security))}
+        return {"bootstrap_servers": self.bootstrap, **(security and _keywords(library, security))}
+
+    def create_user(
+        self,
+        name: str,
+        *,
+        produce: str | Sequence[str] = (),
+        consume: str | Sequence[str] = (),
+        groups: str | Sequence[str] = (),
+        transactional_ids: str | Sequence[str] = (),
+    ) -> None:
+        """Create a user of the secure mode, whose credentials `client_settings(user=name)` returns.
+
+        The user may only create and write the topics of `produce`, read those of `consume`, and use
+        these groups and transactional ids. `"*"` stands for all.
+        """
+        if not self._security:
+            raise RuntimeError(_NOT_SECURE)
+        if name == _ADMIN or name in self._admin.passwords:
+            raise ValueError(f"the user {name!r} exists already")
+        permissions = [
+            (kind, resource, operation)
+            for kind, names, operation in (
+                ("TOPIC", produce, "WRITE"),
+                ("TOPIC", produce, "CREATE"),
+                ("TOPIC", consume, "READ"),
+                ("GROUP", groups, "READ"),
+                ("TRANSACTIONAL_ID", transactional_ids, "WRITE"),
+            )
+            for resource in ([names] if isinstance(names, str) else dict.fromkeys(names))
+        ]
+        self._admin.create_user(name, permissions)
+        if self._process is not None:
+            self._do("wait_for_user", name)
 
     @property
     def schema_registry(self) -> str:
@@ -95,47 +167,30 @@ class Kafka:
         command `quorate apply` on it. Topics get at most as many replicas as there are brokers.
         Raises RuntimeError with the command's error output if it fails."""
         options = [
-            f"--bootstrap={self.bootstrap}",
+            f"--bootstrap={self._own_bootstrap}",
+            f"--client-config={self._client_config}",
             f"--max-replicas={self.bootstrap.count(',') + 1}",
         ]
         if _has_schemas(Path(file)):
             for registry in self._registries[-1:]:  # It is not the test that asks for it.
-                registry.options = [f"-Xclient.id={OWN_CLIENT}"]
+                registry.bootstrap = self._own_bootstrap
             options.append(f"--schema-registry={self.schema_registry}")
-        command = _command(
-            "apply", os.path.abspath(file), *options, *OF_CLIENTS, f"-Xclient.id={OWN_CLIENT}"
-        )
-        done = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, check=False)
-        if done.returncode:
-            raise RuntimeError(done.stderr.decode(errors="replace").strip())
+        _run("cli.main", b"", "apply", os.path.abspath(file), *options, *OF_CLIENTS)
 
     def topics(self) -> set[str]:
         """Return the names of all topics except internal ones."""
-        present = self._admin.list_topics(timeout=ADMIN_S).topics
-        return {name for name in present if not name.startswith("__")}
+        return self._admin.topics()
 
     def delete_topics(self, names: set[str]) -> None:
         """Delete the topics, and return when they and their committed offsets are gone."""
-        if "_schemas" in names:  # brokers protect it while it is compacted
-            from confluent_kafka.admin import AlterConfigOpType, ConfigEntry, ConfigResource
-
-            policy = ConfigEntry(
-                "cleanup.policy", "delete", incremental_operation=AlterConfigOpType.SET
-            )
-            plain = ConfigResource("topic", "_schemas", incremental_configs=[policy])
-            self._admin.incremental_alter_configs([plain])[plain].result(ADMIN_S)
-        if names:
-            for deleted in self._admin.delete_topics(sorted(names)).values():
-                deleted.result(ADMIN_S)
+        self._admin.delete_topics(names)
 
     @cached_property
-    def _admin(self) -> AdminClient:
-        from confluent_kafka.admin import AdminClient
+    def _admin(self) -> FixtureAdmin:
+        from .fixture.admin import FixtureAdmin
 
-        # Without log output: the client outlives the broker for a moment.
-        return AdminClient(
-            {"bootstrap.servers": self.bootstrap, "client.id": OWN_CLIENT, "log_level": 0}
-        )
+        own = {"bootstrap.servers": self._own_bootstrap, "client.id": OWN_CLIENT}
+        return FixtureAdmin(own | self._security, _run)
 
     # --- fault injection
 
@@ -200,54 +255,28 @@ class Kafka:
 
     def traffic(self) -> tuple[int, list[str]]:
         """Return the number of client requests since `begin_test`, and the APIs for which
-        `fail_next` or `lose_next` still waits for a request."""
-        requests, unmet = self._do("traffic", OWN_CLIENT)
+        `fail_next` or `lose_next` still waits for a request. In the secure mode, each piece of
+        encrypted data counts as a request."""
+        requests, unmet = self._do("traffic")
         return requests, unmet
 
-    def rebalance(self, group: str) -> None:
-        """Cause a rebalance: another consumer joins the group, gets partitions, and leaves
-        again."""
-        from confluent_kafka import Consumer, ConsumerGroupType
+    def rebalance(self, group: str, *, wait: bool = True) -> None:
+        """Cause a rebalance: another consumer joins the group, gets partitions, and leaves again.
 
-        found = self._describe(group)
-        members = [member.assignment.topic_partitions for member in found.members]
-        topics = sorted({each.topic for partitions in members for each in partitions})
-        if not topics:
-            raise ValueError(f"no consumer of group {group!r} has a partition now")
-        protocol = (
-            {"group.protocol": "consumer", "group.remote.assignor": found.partition_assignor}
-            if found.type == ConsumerGroupType.CONSUMER
-            else {"partition.assignment.strategy": found.partition_assignor}
-        )
-        joined: list[object] = []
-        consumer = Consumer(
-            {
-                "bootstrap.servers": self.bootstrap,
-                "group.id": group,
-                "enable.auto.commit": False,
-                "log_level": 0,
-                **protocol,
-            }
-        )
-        consumer.subscribe(topics, on_assign=lambda _, partitions: joined.append(partitions))
-        deadline = monotonic() + ADMIN_S
-        is_done = False
-        with closing(consumer):
-            while not is_done and monotonic() < deadline:
-                consumer.poll(0.1)
-                # With KIP-848, `on_assign` is not called for a member that gets no partition.
-                is_done = bool(joined) or self._is_stable_with(group, consumer.memberid())
-        if not is_done:
-            raise TimeoutError(
-                f"no consumer could join group {group!r}: do its members still poll?"
-            )
+        The group's members have to poll for that. The call waits up to 30 s, or with `wait=False`
+        not at all. The rebalance then goes on in the background, until the test or the `with` block
+        of the brokers ends.
+        """
+        from .fixture.rebalance import JoiningConsumer
 
-    def _is_stable_with(self, group: str, member: str | None) -> bool:
-        found = self._describe(group)
-        return found.state.name == "STABLE" and member in [each.member_id for each in found.members]
+        self._rebalances.append(rebalance := JoiningConsumer(self._admin, group))
+        if wait:
+            rebalance.wait()
 
-    def _describe(self, group: str) -> Any:
-        return self._admin.describe_consumer_groups([group])[group].result(ADMIN_S)
+    def _end_rebalances(self) -> None:
+        while self._rebalances:
+            self._rebalances[-1].end()  # It stays in the list if this is interrupted.
+            self._rebalances.pop().raise_error()
 
     def _begin(self, fault: str, topic: str, partition: int) -> Fault:
         return Fault(partial(self._do, "end", self._do("begin", fault, topic, partition)))
@@ -267,7 +296,7 @@ class _Registry:
     def __init__(self, kafka: Kafka) -> None:
         self._kafka = kafka
         self._url = ""
-        self.options: list[str] = []
+        self.bootstrap = kafka.bootstrap
         self._stack = ExitStack()
         self.stop = self._stack.close
 
@@ -276,8 +305,11 @@ class _Registry:
             used = self._kafka.topics()
             names = ("_schemas", *(f"_schemas-{number + 2}" for number in range(len(used))))
             topic = next(name for name in names if name not in used)
-            where = (f"--bootstrap={self._kafka.bootstrap}", f"--topic={topic}")
-            process = self._stack.enter_context(_quorate(*REGISTRY, *where, *self.options))
+            config = self._kafka._client_config
+            options = [f"--bootstrap={self.bootstrap}", f"--client-config={config}"]
+            if self._kafka._security:
+                options.append(f"--tls-cert={Path(config).with_name('broker-1.pem')}")
+            process = self._stack.enter_context(_quorate(*REGISTRY, f"--topic={topic}", *options))
             self._url = process.read("schema registry")["url"]
         return self._url
 
@@ -292,24 +324,35 @@ class Process:
 
     def read(self, what: str = "broker") -> Any:
         """Read and parse the subprocess's next line of JSON. Raises RuntimeError if the subprocess
-        has failed. There is no timeout here, because the subprocess has its own."""
+        has failed, and ValueError if it has refused a broker's settings. There is no timeout here,
+        because the subprocess has its own."""
+        return json.loads(self._line(what))
+
+    def _line(self, what: str = "broker") -> bytes:
         assert self._process.stdout is not None
-        line = self._process.stdout.readline()
-        if not line:
-            self._complaints.seek(0)
-            raise RuntimeError(f"no {what}: {self._complaints.read().decode(errors='replace')}")
-        return json.loads(line)
+        if line := self._process.stdout.readline():
+            return line
+        is_refused = what == "broker" and self._process.wait(STOP_S) == _USAGE
+        self._complaints.seek(0)
+        said = self._complaints.read().decode(errors="replace")
+        if is_refused and (last := said.strip().rpartition("\n")[2]).startswith("{"):
+            raise ValueError(json.loads(last)["error"])
+        raise RuntimeError(f"no {what}: {said}")
 
     def do(self, command: str, *arguments: Any) -> Any:
         """Send a command, such as `heal`, to the subprocess that runs the test's brokers, and
         return its result. `jepsen.live.fixture_brokers` defines the commands. Raises ValueError if
         the command is invalid."""
         assert self._process.stdin is not None
+        tag = secrets.token_hex(8)
         with self._turn:
-            with suppress(BrokenPipeError):  # the process has ended: `read` has the reason
-                self._process.stdin.write(json.dumps([command, *arguments]).encode() + b"\n")
+            with suppress(BrokenPipeError):  # the process has ended: `_line` has the reason
+                self._process.stdin.write(json.dumps([tag, command, *arguments]).encode() + b"\n")
                 self._process.stdin.flush()
-            kind, result = self.read()
+            # A command that was interrupted, as by a test's timeout, has left its answer behind.
+            while tag.encode() not in (line := self._line()):
+                pass
+        _, kind, result = json.loads(line)
         if kind == "error":
             raise ValueError(result)
         return result
@@ -328,22 +371,71 @@ def _has_schemas(file: Path) -> bool:
     return False
 
 
-def _command(*arguments: str) -> list[str]:
+def _keywords(library: str, security: Mapping[str, str]) -> dict[str, Any]:
+    """Translate librdkafka's settings of TLS and SASL for aiokafka or kafka-python."""
+    from ssl import create_default_context
+
+    file = security["ssl.ca.location"]
+    is_file = library == "kafka-python"
+    return {
+        "security_protocol": security["security.protocol"],
+        "sasl_mechanism": security["sasl.mechanism"],
+        "sasl_plain_username": security["sasl.username"],
+        "sasl_plain_password": security["sasl.password"],
+        **(
+            {"ssl_cafile": file}
+            if is_file
+            else {"ssl_context": create_default_context(cafile=file)}
+        ),
+    }
+
+
+def _for_registry(security: Mapping[str, str]) -> dict[str, str]:
+    return {
+        "ssl.ca.location": security["ssl.ca.location"],
+        "basic.auth.user.info": f"{security['sasl.username']}:{security['sasl.password']}",
+    }
+
+
+def _as_text(settings: Mapping[str, object] | None) -> dict[str, str]:
+    """Return broker settings with their values as in a properties file."""
+
+    def text(value: object) -> str:
+        if isinstance(value, list | tuple):
+            return ",".join(map(text, value))
+        return str(value).lower() if isinstance(value, bool) else str(value)
+
+    if not isinstance(settings, Mapping | None):
+        raise ValueError(f"settings={settings!r} is not a dict of broker settings")
+    return {str(name): text(value) for name, value in (settings or {}).items()}
+
+
+def _command(module: str, *arguments: str) -> list[str]:
     launcher = run_path(str(Path(__file__).parent.parent / "raftlog/launcher/run.py"))
-    return list(launcher["quorate"](*arguments))
+    return list(launcher["command"](module, *arguments))
+
+
+def _run(module: str, stdin: bytes, *arguments: str) -> None:
+    """Run a module of ours. Raises RuntimeError with its error output if it fails."""
+    command = _command(module, *arguments)
+    done = subprocess.run(command, input=stdin, capture_output=True, check=False)
+    if done.returncode:
+        raise RuntimeError(done.stderr.decode(errors="replace").strip())
 
 
 @contextmanager
-def _quorate(*command: str) -> Iterator[Process]:
+def _quorate(*command: str, environment: Mapping[str, str] | None = None) -> Iterator[Process]:
     """Run `quorate` with the arguments `command` in a subprocess, which ends with the `with` block
     or with this process."""
+    owner = os.getpid()
     with (
         tempfile.TemporaryFile() as complaints,
         subprocess.Popen(
-            _command(*command),
+            _command("cli.main", *command),
             stdin=subprocess.PIPE,  # the process stops when this is closed
             stdout=subprocess.PIPE,
             stderr=complaints,
+            env=environment,
             start_new_session=True,  # Ctrl-C is handled by the tests, which stop it gracefully
         ) as process,
     ):
@@ -351,7 +443,9 @@ def _quorate(*command: str) -> Iterator[Process]:
         try:
             yield Process(process, complaints)
         finally:
-            process.stdin.close()
+            with suppress(BrokenPipeError), process.stdin:
+                if os.getpid() == owner:  # Closing is not enough: a forked child has the pipe too.
+                    process.stdin.write(_END_OF_INPUT)
             try:
                 process.wait(STOP_S)
             except subprocess.TimeoutExpired:
@@ -359,20 +453,51 @@ def _quorate(*command: str) -> Iterator[Process]:
 
 
 @contextmanager
-def kafka_broker() -> Iterator[Kafka]:
-    """Start a broker on a free port of 127.0.0.1, and remove it with all its data after the
-    block."""
-    with _quorate(*ONE_BROKER) as process:
-        kafka = Kafka(process.read()["bootstrap"])
-        with kafka.own_schema_registry():
-            yield kafka
+def _brokers(
+    command: Sequence[str], settings: Mapping[str, object] | None, secure: bool
+) -> Iterator[Kafka]:
+    given = _as_text(settings)
+    options = [f"--fixture-settings={json.dumps(given)}", *(["--secure"] if secure else [])]
+    # A broker would prefer a variable to the setting that the test has given.
+    hidden = {f"QUORATE_{name.upper().replace('.', '_')}" for name in given}
+    environment = {name: text for name, text in os.environ.items() if name not in hidden}
+    with _quorate(*command, *options, environment=environment) as process:
+        ready = process.read()
+        kafka = Kafka(ready["bootstrap"], process if "own_bootstrap" in ready else None)
+        kafka._own_bootstrap = ready.get("own_bootstrap", kafka.bootstrap)
+        if secure:
+            kafka._client_config = ready["client_configs"][_ADMIN]
+            lines = Path(kafka._client_config).read_text(encoding="utf-8").splitlines()
+            kafka._security = dict(line.split("=", 1) for line in lines)
+            del kafka._security["bootstrap.servers"]
+        try:
+            with kafka.own_schema_registry():
+                yield kafka
+        finally:
+            for rebalance in kafka._rebalances:
+                rebalance.stop()
+            if "_admin" in vars(kafka):
+                kafka._admin.disconnect()
 
 
 @contextmanager
-def bad_day(brokers: int = 3) -> Iterator[Kafka]:
-    """Start a cluster into which faults can be injected, and remove it after the block."""
-    with _quorate("jepsen", "brokers", str(brokers)) as process:
-        _, bootstrap = process.read()
-        kafka = Kafka(bootstrap, process)
-        with kafka.own_schema_registry():
-            yield kafka
+def kafka_broker(
+    *, settings: Mapping[str, object] | None = None, secure: bool = False
+) -> Iterator[Kafka]:
+    """Start a broker on a free port of 127.0.0.1, and remove it with all its data after the block.
+
+    `settings` are broker settings, such as `{"num.partitions": 3}`; a wrong one raises ValueError.
+    `secure` turns on TLS, SCRAM and ACLs: see `Kafka.client_settings`.
+    """
+    with _brokers(ONE_BROKER, settings, secure) as kafka:
+        yield kafka
+
+
+@contextmanager
+def bad_day(
+    brokers: int = 3, *, settings: Mapping[str, object] | None = None, secure: bool = False
+) -> Iterator[Kafka]:
+    """Start a cluster into which faults can be injected, and remove it after the block. `settings`
+    and `secure` are those of `kafka_broker`."""
+    with _brokers(("jepsen", "brokers", str(brokers), "--output=json"), settings, secure) as kafka:
+        yield kafka

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import shutil
 import signal
@@ -137,6 +138,7 @@ PORT = click.IntRange(0, 65535)
     help="Don't sync writes to disk. A power loss may then lose acknowledged writes.",
 )
 @click.option("--stop-with-stdin", is_flag=True, hidden=True)
+@click.option("--fixture-settings", default="{}", hidden=True)
 @output_option
 def dev(
     nodes: int | None,
@@ -155,6 +157,7 @@ def dev(
     ready_timeout_s: float,
     unsafe_no_fsync: bool,
     stop_with_stdin: bool,
+    fixture_settings: str,
     output: str,
 ) -> None:
     """Run a cluster on this machine until Ctrl-C.
@@ -195,7 +198,13 @@ def dev(
         if store or store_port is not None:
             plan = plans.with_store(plan, store_port)
         _check_ports(plan, options)
-        refused = prepare(plan, root / plans.PLAN_FILE, fsync=not unsafe_no_fsync, tiered=tiered)
+        refused = prepare(
+            plan,
+            root / plans.PLAN_FILE,
+            fsync=not unsafe_no_fsync,
+            tiered=tiered,
+            of_test=json.loads(fixture_settings),
+        )
         started = len(plan.brokers) - len(refused)
         note(f"starting {count_of(started, len(plan.brokers))} in {root}")
         for line in about_lost(plan, refused):

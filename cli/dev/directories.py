@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from pathlib import Path
 
 from cli.dev import plan as plans
@@ -22,12 +22,20 @@ TIERING_INTERVAL_MS = 1000
 """Tiering runs often, so that somebody who tries tiered storage sees it work at once."""
 
 
-def prepare(plan: DevPlan, kept_in: Path, *, fsync: bool, tiered: bool = False) -> dict[int, str]:
+def prepare(
+    plan: DevPlan,
+    kept_in: Path,
+    *,
+    fsync: bool,
+    tiered: bool = False,
+    of_test: Mapping[str, str] | None = None,
+) -> dict[int, str]:
     """Write a settings file for each broker of a dev cluster, and format the data directories that
     have never been formatted.
 
     Return, by broker id, why a broker cannot be started. `kept_in` is the file that stores the
-    cluster's layout (`plan`). It is updated to record which directories are formatted.
+    cluster's layout (`plan`). It is updated to record which directories are formatted. `of_test`
+    has the settings that a test has given to the pytest fixture.
     """
     voters = tuple(
         Voter(broker.id, broker.directory, broker.peer.host, broker.peer.port)
@@ -42,7 +50,11 @@ def prepare(plan: DevPlan, kept_in: Path, *, fsync: bool, tiered: bool = False) 
         wanted = plans.settings(broker, len(plan.brokers), fsync=fsync) | of_store
         if plan.secure:
             wanted |= security.broker_settings(broker)
-        broker.config.write_text(plans.toml(wanted), encoding="utf-8")
+        broker.config.write_text(plans.toml({**wanted, **(of_test or {})}), encoding="utf-8")
+        if of_test:
+            from partitions.tools.provisioning import fixture_settings
+
+            fixture_settings.check(of_test, broker.config)
         identity = Properties(
             plan.cluster_id, broker.id, broker.directory, voters, recovery=recovery
         )

@@ -41,16 +41,16 @@ class BlockingClientAdapter:
         run(self._client.close())
 
 
-def ask(broker: Address, look: Work[T]) -> T | None:
+def ask(broker: Address, look: Work[T], security: Security = NO_SECURITY) -> T | None:
     """Call `look` with a new client of this broker, and return its result, or None if it fails."""
     try:
-        with closing(new_client(sockets(), [broker], LOOK_S)) as client:
+        with closing(new_client(sockets(security), [broker], LOOK_S)) as client:
             return run(look(client))
     except ClientError:
         return None
 
 
-def ask_any(brokers: Iterable[Address], work: Work[T]) -> T:
+def ask_any(brokers: Iterable[Address], work: Work[T], security: Security = NO_SECURITY) -> T:
     """Call `work` with a client of each broker in turn, and return the first result.
 
     Raise Failed if a broker responds with an error code, and Unknown if none responds.
@@ -58,7 +58,7 @@ def ask_any(brokers: Iterable[Address], work: Work[T]) -> T:
     reason = "no broker responds"
     for broker in brokers:
         try:
-            with closing(new_client(Sockets("jepsen"), [broker], CHANGE_S)) as client:
+            with closing(new_client(Sockets("jepsen", security), [broker], CHANGE_S)) as client:
                 return run(work(client))
         except ClientError as error:
             if error.failure is FailureStage.ERROR_CODE:

@@ -11,7 +11,6 @@ from typing import Final
 
 from jepsen.disks import unsynced_pages
 from jepsen.disks.fault_flags import COUNT, MET, map_flags
-from raftlog.testing.disk_nodes import Inode
 
 NO_FILES: Final = "no files"
 """Reported when there is no file to damage, as when a replaced node has not started yet."""
@@ -120,6 +119,8 @@ def _take_all_back(path: Path, found: list[unsynced_pages.UndoRecord]) -> None:
 
 
 def _take_back(path: Path, found: list[unsynced_pages.UndoRecord], random: Random) -> None:
+    from raftlog.testing.disk_nodes import Inode  # slow to import, and seldom needed
+
     inode = Inode(unsynced_pages.PAGE_BYTES)
     inode.content = bytearray(path.read_bytes())
     inode.durable_size = found[0].size

@@ -1,7 +1,8 @@
 """A relay that parses Kafka's protocol, in order to fail or delay requests and to lose responses.
 
 `RequestFaults` holds the planned faults, for any connection. So a client can receive every error
-without a broker that really has the problem.
+without a broker that really has the problem. Errors are built by the broker's code, which is
+imported only when one is planned: that takes as long as the start of a broker.
 """
 
 from __future__ import annotations
@@ -10,19 +11,21 @@ from collections import Counter, defaultdict, deque
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from threading import Lock
-from typing import Final, NamedTuple
+from typing import TYPE_CHECKING, Final, NamedTuple
 
-from jepsen.links.relay import CLOSED, RelayedChunk
+from jepsen.links.relay import CLOSED, PassThrough, RelayedChunk
 from partitions import wire
-from partitions.api import BY_KEY, CloseConnection, RequestContext
-from partitions.api.data.refused_batches import Origin, RefusedBatches
 from partitions.errors import ErrorCode, KafkaError
 from partitions.records import HEADER_BYTES, BatchHeader, parse_header
-from partitions.security import ANONYMOUS
 from partitions.wire import ApiKey
+
+if TYPE_CHECKING:
+    from partitions.api.data.refused_batches import Origin, RefusedBatches
 
 REQUEST_BYTES_MAX: Final = 100 * 1024 * 1024
 """This is Kafka's default for `socket.request.max.bytes`."""
+UNREAD: Final = -1
+"""The API key under which encrypted data is counted."""
 AGAIN: Final = ErrorCode.NOT_ENOUGH_REPLICAS
 """The test proxy answers a Produce request with this retriable error if it has failed the
 producer's preceding batch, so that the client sends both again in order."""
@@ -46,7 +49,6 @@ class RequestFaults:
         """Number of requests by API key."""
         self._faults: defaultdict[int, deque[_RequestFault]] = defaultdict(deque)
         self._delays_s: dict[int, float] = {}
-        self._clients = Counter[str]()
         self._lock = Lock()
 
     def fail_next(self, key: ApiKey, error: ErrorCode, times: float = 1) -> None:
@@ -54,6 +56,8 @@ class RequestFaults:
 
         Raises ValueError for an API without an implementation here.
         """
+        from partitions.api import BY_KEY
+
         if key not in BY_KEY:
             raise ValueError(
                 f"{key.name} cannot fail on demand: the relay cannot build error responses for "
@@ -79,15 +83,10 @@ class RequestFaults:
             self._faults.clear()
             self._delays_s.clear()
 
-    def forget_clients(self) -> None:
-        """Reset the count of requests per client id, which `requests_without` reports."""
+    def count(self) -> int:
+        """Return how many requests have been seen."""
         with self._lock:
-            self._clients.clear()
-
-    def requests_without(self, client_id: str) -> int:
-        """Return how many requests all clients other than `client_id` have sent."""
-        with self._lock:
-            return self._clients.total() - self._clients[client_id]
+            return self.seen.total()
 
     def unmet(self) -> list[str]:
         """List the APIs that have a planned fault which no request has triggered yet."""
@@ -95,12 +94,11 @@ class RequestFaults:
             waiting = self._faults.items()
             return [ApiKey(key).name for key, left in waiting if left and not left[-1].was_met]
 
-    def next_fault(self, key: int, client_id: str = "") -> tuple[_RequestFault | None, float]:
+    def next_fault(self, key: int) -> tuple[_RequestFault | None, float]:
         """Count a request, and return the fault to apply to it, if any, and its delay in
         seconds."""
         with self._lock:
             self.seen[key] += 1
-            self._clients[client_id] += 1
             delay_s, waiting = self._delays_s.get(key, 0.0), self._faults[key]
             if not waiting:
                 return None, delay_s
@@ -118,6 +116,17 @@ class _Open(NamedTuple):
     is_lost: bool = False
 
 
+class EncryptedRelay(PassThrough):
+    """Counts each piece of a client's data as a request, for connections that cannot be read."""
+
+    def __init__(self, request_faults: RequestFaults) -> None:
+        self._request_faults = request_faults
+
+    def from_client(self, data: bytes) -> Iterable[RelayedChunk]:
+        self._request_faults.next_fault(UNREAD)
+        return super().from_client(data)
+
+
 class KafkaRelay:
     """Inspects the Kafka traffic of one proxied connection, and injects the faults that a test has
     planned: error responses, lost responses and delays."""
@@ -127,13 +136,16 @@ class KafkaRelay:
         self._requests = wire.Frames(REQUEST_BYTES_MAX)
         self._answers = wire.Frames(REQUEST_BYTES_MAX)
         self._open: deque[_Open] = deque()
-        self._refused = RefusedBatches()
+        self._refused: RefusedBatches | None = None
 
     def from_client(self, data: bytes) -> Iterator[RelayedChunk]:
         try:
             for frame in self._requests.cut(data):
-                yield from self._ask(frame)
-        except (wire.MalformedFrame, CloseConnection):
+                for chunk in self._ask(frame):
+                    yield chunk
+                    if chunk is CLOSED:
+                        return
+        except wire.MalformedFrame:
             yield CLOSED
 
     def from_server(self, data: bytes) -> Iterator[RelayedChunk]:
@@ -157,7 +169,7 @@ class KafkaRelay:
 
     def _ask(self, frame: bytes) -> Iterator[RelayedChunk]:
         key, version, _ = wire.peek_header(frame)
-        fault, after_s = self._request_faults.next_fault(key, _client_id(frame))
+        fault, after_s = self._request_faults.next_fault(key)
         error = None if fault is None else fault.error
         is_answered = True
         if key == ApiKey.PRODUCE and wire.supports(key, version):
@@ -167,7 +179,10 @@ class KafkaRelay:
             if error is None and self._follows_refused(body):
                 error = AGAIN
         if error is not None:
-            self._open.append(_Open(self._refuse(frame, error)))
+            if (answer := self._refuse(frame, error)) is None:
+                yield CLOSED
+                return
+            self._open.append(_Open(answer))
             yield from self._answer()
             return
         if is_answered:
@@ -181,22 +196,32 @@ class KafkaRelay:
         A partition that has no state for the producer would accept the later batch. Then it could
         not accept the earlier one any more, and the client might consider that one written.
         """
-        return any(
+        return self._refused is not None and any(
             batch.base_sequence > 0 and self._refused.error_after(origin, batch)
             for origin, batch in _batches(body)
         )
 
-    def _refuse(self, frame: bytes, error: ErrorCode) -> bytes:
-        """Build a response in which every part of the request has this error."""
+    def _refuse(self, frame: bytes, error: ErrorCode) -> bytes | None:
+        """Build a response in which every part of the request has this error. Return None if a
+        broker would close the connection instead."""
+        from partitions.api import BY_KEY, CloseConnection, RequestContext
+        from partitions.api.data.refused_batches import RefusedBatches
+        from partitions.security import ANONYMOUS
+
+        if self._refused is None:
+            self._refused = RefusedBatches()
         header, body = wire.decode_request(frame)
         if isinstance(body, wire.produce.ProduceRequest):
             for origin, batch in _batches(body):
                 self._refused.note(origin, batch, error)
         asked = header.client_id, header.api_key, header.api_version
         context = RequestContext(ANONYMOUS, "", "", *asked, 0, 0, 0, lambda key, error: None)
-        answer = BY_KEY[header.api_key].refuse(
-            context, body, KafkaError(error, "injected by a test")
-        )
+        try:
+            answer = BY_KEY[header.api_key].refuse(
+                context, body, KafkaError(error, "injected by a test")
+            )
+        except CloseConnection:
+            return None
         return b"".join(
             wire.encode_response(header.api_key, header.api_version, header.correlation_id, answer)
         )
@@ -211,12 +236,6 @@ def _batches(body: wire.produce.ProduceRequest) -> Iterator[tuple[Origin, BatchH
                     (0, topic.name or topic.topic_id.hex(), part.index),
                     parse_header(part.records),
                 )
-
-
-def _client_id(frame: bytes) -> str:
-    """Read the client id, which follows the API key, version and correlation id in a request."""
-    size = int.from_bytes(frame[8:10], signed=True)
-    return bytes(frame[10 : 10 + size]).decode(errors="replace")
 
 
 def _sized(frame: bytes) -> bytes:

@@ -5,6 +5,6 @@ After the heal, each client continues until a write succeeds, and then reads all
 systems block, so they are called in threads. Meanwhile, `periodic_check` checks the history, and
 `leaders` watches for a change of leader.
 
-`fixture_brokers` and `fixture_store` run the clusters of the pytest fixtures `kafka` and
-`metadata_store`, with faults on request.
+`fixture_brokers` (with `fixture_cluster`) and `fixture_store` run the clusters of the pytest
+fixtures `kafka` and `metadata_store`, with faults on request.
 """

@@ -1,16 +1,16 @@
-"""The brokers of the `kafka` fixture (`partitions.testbroker`), with faults on request.
+"""Injects faults on request into the brokers of the `kafka` fixture (`partitions.testbroker`).
 
-A command is a line of JSON, a list of its name and arguments: `["fail_next", "Produce",
-"NOT_ENOUGH_REPLICAS", 1]`. The response is `["ok", result]` or `["error", reason]`. The brokers
-stop at the end of the input.
+The first line of output is `Brokers.document`. A command is a line of JSON, a list of a tag, its
+name and its arguments: `["a1", "fail_next", "Produce", "NOT_ENOUGH_REPLICAS", 1]`. The response is
+`["a1", "ok", result]` or `["a1", "error", reason]`. The brokers stop at the end of the input, or at
+a line with `END_OF_INPUT`.
 """
 
 from __future__ import annotations
 
 import json
 import sys
-import time
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from difflib import get_close_matches
 from enum import IntEnum
 from functools import partial
@@ -22,110 +22,24 @@ from typing import Any, Final, TypeVar
 
 import trio
 
-from jepsen.clients.blocking import ask
 from jepsen.clients.client import Unsuitable
 from jepsen.faults import kind_of, new_fault
 from jepsen.faults.processes import NodeFault
 from jepsen.faults.schedule import Fault, fault_sets
+from jepsen.faults.words import described
 from jepsen.histories.operation import HEAL
-from jepsen.links.kafka_relay import KafkaRelay, RequestFaults
-from jepsen.links.links import Links
+from jepsen.links.kafka_relay import RequestFaults
 from jepsen.links.proxies import missing, open_proxies
+from jepsen.live.fixture_cluster import Brokers
 from jepsen.live.nemesis import LiveNemesis
-from jepsen.systems.processes import POLL_S, READY_S
-from jepsen.systems.quorate import Quorate
-from partitions import wire
-from partitions.client import Address, Client, CoordinatorDestination
 from partitions.errors import ErrorCode
 from partitions.wire import ApiKey
 
 E = TypeVar("E", bound=IntEnum)
+END_OF_INPUT: Final = "\x04"
 CALM_S: Final = (0.0, 1.0)
 LASTS_S: Final = (0.5, 3.0)
 """Random faults last between these numbers of seconds: briefly, because tests are short."""
-
-
-class Brokers(Quorate):
-    """Brokers for tests: topics have replicas on all of them, and nothing is synced to disk."""
-
-    separate_clients = frozenset[str]()
-    no_clock_faults = no_disk_faults = "the brokers were started before the test"
-    no_replacements = no_reassignments = "a test decides on the replicas of its topics"
-
-    def __init__(self, directory: Path, links: Links, nodes: Sequence[int]) -> None:
-        super().__init__(directory, links, nodes)
-        self.request_faults = RequestFaults()
-        self.relay = partial(KafkaRelay, self.request_faults)
-        self.chosen: int | None = None
-        """The broker that the next fault should target. Faults aim at the node that the method
-        `leader` names, so that method returns this broker, whether it leads or not."""
-
-    def settings(self, node: int) -> dict[str, str | int]:
-        copies = min(3, len(self.nodes))
-        return super().settings(node) | {
-            "log.dirs": str(self.directory / f"broker-{node}" / "data"),  # as in `quorate dev`
-            "default.replication.factor": copies,
-            "unsafe.no.fsync": True,
-        }
-
-    def start(self) -> None:
-        self.begin()
-        self.wait_until(self.knows_all)
-
-    def leader(self) -> int | None:
-        return self.chosen
-
-    def knows_all(self, node: int) -> bool:
-        """Return whether the node answers Metadata requests, and lists all brokers in them."""
-        answer = self._metadata(node)
-        return answer is not None and len(answer.brokers) == len(self.nodes)
-
-    def leader_of(self, topic: str, partition: int) -> int:
-        """Wait for the partition to have a running leader, and return its node.
-
-        Raise ValueError if the partition does not exist, and Unsuitable if no leader appears in
-        time.
-        """
-        running, deadline = self.running(), monotonic() + READY_S
-        while monotonic() < deadline:
-            for answer in filter(None, map(self._metadata, running)):
-                leader = _leader(answer, topic, partition)
-                if leader in running:
-                    return leader
-            time.sleep(POLL_S)
-        raise Unsuitable(f"partition {partition} of {topic} has no leader to inject a fault into")
-
-    def coordinator_of(self, group: str) -> int:
-        """Wait for the consumer group to have a running coordinator, and return its node."""
-        running, deadline = self.running(), monotonic() + READY_S
-        while running and monotonic() < deadline:
-            for node in running:
-                address = Address(self.links.listens(node), self.clients[node])
-                found = ask(
-                    address, lambda client: client.coordinator(CoordinatorDestination(group))
-                )
-                if found is not None and found in running:
-                    return found
-            time.sleep(POLL_S)
-        raise Unsuitable(f"group {group!r} has no coordinator to inject a fault into")
-
-    def _metadata(self, node: int) -> wire.metadata.MetadataResponse | None:
-        """Request the metadata of all topics from a node. Return None if it does not respond."""
-        return ask(Address(self.links.listens(node), self.clients[node]), Client.metadata)
-
-
-def _leader(answer: Any, topic: str, partition: int) -> int:
-    topics = {each.name: each.partitions for each in answer.topics if not each.is_internal}
-    if topic not in topics:
-        known = f"only {', '.join(sorted(topics))}" if topics else "and no other topic either"
-        raise ValueError(f"there is no topic {topic!r}, {known}")
-    leaders = {each.partition_index: each.leader_id for each in topics[topic]}
-    if partition not in leaders:
-        raise ValueError(
-            f"there is no partition {partition}: {topic} has {len(leaders)} partitions, "
-            "the first is 0"
-        )
-    return int(leaders[partition])
 
 
 class FaultInjector:
@@ -138,21 +52,20 @@ class FaultInjector:
         """The current faults by number, with the affected nodes or links."""
         self._began = monotonic()
         self._story: list[str] = []
+        self._requests_before = 0
+        self.wait_for_user = brokers.wait_for_user
 
     def begin_test(self) -> None:
         """Start a new log of faults."""
         self._began = monotonic()
         self._story.clear()
-        self._brokers.request_faults.forget_clients()
+        self._requests_before = self._brokers.request_faults.count()
 
-    def traffic(self, own_client: str) -> tuple[int, list[str]]:
+    def traffic(self) -> tuple[int, list[str]]:
         """Return the number of requests that the test's clients have sent, and the Kafka APIs for
-        which the test planned an error that no request has triggered.
-
-        Requests with the fixture's own client id, `own_client`, do not count.
-        """
+        which the test planned an error that no request has triggered."""
         faults = self._brokers.request_faults
-        return faults.requests_without(own_client), faults.unmet()
+        return faults.count() - self._requests_before, faults.unmet()
 
     def story(self) -> list[str]:
         """Return the log of the faults since the beginning of the test, one line for each event."""
@@ -162,8 +75,10 @@ class FaultInjector:
         """Add a line about a fault or a heal to the test's log of faults. Calls with `whom` None,
         by which the nemesis announces an event in advance, are ignored."""
         if whom is not None:
-            text = "healed" if what == HEAL else f"{what} {whom}"
-            self._story.append(f"{monotonic() - self._began:6.2f} s  {text}")
+            self._log("healed" if what == HEAL else f"{what}: {described(what, whom)}")
+
+    def _log(self, text: str) -> None:
+        self._story.append(f"{monotonic() - self._began:6.2f} s  {text}")
 
     def begin(self, fault: str, topic: str, partition: int) -> int:
         """Inject the named fault, such as `kill:one` or `partition:clients`, into the leader of a
@@ -184,7 +99,7 @@ class FaultInjector:
         return number
 
     def end(self, number: int) -> None:
-        """End the fault with this number. If no other is left, wait until all brokers serve."""
+        """End the fault with this number. If no other is left, wait for the cluster to settle."""
         fault, _ = self._faults.pop(number, (None, None))
         if fault is None:
             return  # it was healed with all other faults
@@ -194,27 +109,40 @@ class FaultInjector:
             {node for each, whom in faults if isinstance(each, NodeFault) for node in whom}
         )
         if not self._faults:
-            self._brokers.wait_until(self._brokers.knows_all)
+            self.settle()
         self.note(HEAL)
+
+    def settle(self) -> None:
+        """Wait until nothing more happens because of earlier faults."""
+        if self._brokers.is_draining:
+            self._brokers.repeat(partial(self._brokers.hand_over, None))
+        if not self._brokers.settle():
+            self._log("some partitions still lack a leader, or have replicas that are not in sync")
+
+    def _request_faults(self) -> RequestFaults:
+        if reason := self._brokers.prepare_frames():
+            raise ValueError(reason)
+        return self._brokers.request_faults
 
     def slow(self, apis: Sequence[str], seconds: float) -> None:
         """Delay requests of these APIs, or of all. 0 seconds ends the delay."""
         keys = [_named(ApiKey, api) for api in apis] or list(ApiKey)
-        self._brokers.request_faults.delay(keys, seconds)
-        self.note("slow", f"{', '.join(apis) or 'everything'}: {seconds:g} s")
+        self._request_faults().delay(keys, float(seconds))
+        self._log(f"slow {', '.join(apis) or 'everything'}: {seconds:g} s")
 
     def fail_next(self, api: str, error: str, times: int) -> None:
         key, code = _named(ApiKey, api), _named(ErrorCode, error)
-        self._brokers.request_faults.fail_next(key, code, times)
-        self.note("fail next", f"{times} {api}: {code.name}")
+        self._request_faults().fail_next(key, code, times)
+        self._log(f"fail next {times} {api}: {code.name}")
 
     def lose_next(self, api: str, times: int) -> None:
-        self._brokers.request_faults.lose_next(_named(ApiKey, api), times)
-        self.note("lose next", f"{times} {api}")
+        self._request_faults().lose_next(_named(ApiKey, api), times)
+        self._log(f"lose next {times} {api}")
 
     def heal(self) -> None:
         """End all faults, and return when all brokers serve."""
         self._brokers.request_faults.heal()
+        self._brokers.release()  # Delayed requests must not arrive in a later test.
         for number in list(self._faults):
             self.end(number)
         self._brokers.heal()  # ends random faults, and those that failed halfway
@@ -259,28 +187,34 @@ class Commands:
     async def run(self) -> None:
         async with trio.open_nursery() as nursery:
             async for line in trio.wrap_file(sys.stdin):
+                if END_OF_INPUT in line:
+                    break
+                tag, *command = json.loads(line)
                 try:
-                    _say("ok", await self._do(nursery, *json.loads(line)))
+                    _say([tag, "ok", await self._do(nursery, *command)])
                 except (ValueError, Unsuitable) as error:
-                    _say("error", str(error))
+                    _say([tag, "error", str(error)])
+                except Exception as error:  # One test's bad argument must not end the cluster.
+                    _say([tag, "error", f"{command[0]}: {error!r}"])
             nursery.cancel_scope.cancel()
 
     async def _do(self, nursery: trio.Nursery, name: str, *arguments: Any) -> Any:
+        if self._schedule is not None:
+            if name in ("begin", "begin_at_coordinator"):
+                raise ValueError("this test has random faults, so it cannot inject others")
+            if name in ("heal", "nemesis"):
+                await self._schedule.end()
+                self._schedule = None
+                await trio.to_thread.run_sync(self._injector.settle)
         if name == "nemesis":
             self._schedule = Schedule(self._injector, self._brokers, *arguments)
             nursery.start_soon(self._schedule.run)
             return None
-        if self._schedule is not None:
-            if name in ("begin", "begin_at_coordinator"):
-                raise ValueError("this test has random faults, so it cannot inject others")
-            if name == "heal":
-                await self._schedule.end()
-                self._schedule = None
         return await trio.to_thread.run_sync(getattr(self._injector, name), *arguments)
 
 
-def _say(kind: str, result: Any) -> None:
-    sys.stdout.write(json.dumps([kind, result]) + "\n")
+def _say(document: object) -> None:
+    sys.stdout.write(json.dumps(document) + "\n")
     sys.stdout.flush()
 
 
@@ -294,16 +228,16 @@ def _named(names: type[E], wanted: str) -> E:
     raise ValueError(f"Kafka has no {wanted!r}. Similar names: {', '.join(near)}")
 
 
-def main(directory: Path, count: int) -> None:
-    """Run this many brokers. Raises Unsuitable."""
+def main(directory: Path, count: int, settings: Mapping[str, str], *, secure: bool) -> None:
+    """Run this many brokers. Raises SettingsRefused and Unsuitable."""
     reason = missing()
     if reason is not None:
         raise Unsuitable(reason)
     with open_proxies(count) as links:
-        brokers = Brokers(directory, links, range(1, count + 1))
+        brokers = Brokers(directory, links, range(1, count + 1), settings, secure=secure)
         try:
             brokers.start()
-            _say("ok", brokers.bootstrap())
+            _say(brokers.document())
             trio.run(Commands(brokers).run)
         finally:
             brokers.stop()

@@ -96,7 +96,8 @@ class BrokerSystem(Processes):
         return {partition: part.replica_nodes for partition, part in self._partitions().items()}
 
     def _partitions(self) -> dict[TopicPartition, wire.metadata.MetadataResponsePartition]:
-        return ask_any(map(self.address, self.running()), reassignments.all_partitions)
+        running = map(self.address, self.running())
+        return ask_any(running, reassignments.all_partitions, self.client_security.security)
 
     def reassign(self, random: Random) -> None:
         self._scattered = True

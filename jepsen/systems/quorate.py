@@ -141,6 +141,7 @@ class Quorate(QuorateNodes, BrokerSystem):
         ask_any(
             self.addresses(self.nodes[0]),
             partial(reassignments.drain, node=node, nodes=self.nodes),
+            self.client_security.security,
         )
 
     def change_members(self, node: int) -> None:

@@ -107,7 +107,9 @@ def test_bad_days_by_hand_and_by_a_seed(project: Path) -> None:
     done = run(project, *tests)
     assert "2 failed, 6 passed, 1 warning" in done.stdout, done.stdout + done.stderr
     assert "test_too_short" in done.stdout.partition("warnings summary")[2]
-    assert re.search(r"\d s  kill \[.*\n +\d.* s  healed\n", done.stdout), done.stdout
+    assert re.search(r"\d s  kill: nodes? \d.* killed\n +\d.* s  healed\n", done.stdout), (
+        done.stdout
+    )
     assert "again: pytest test_by_seed.py::test_a_seed --nemesis-seed=7" in done.stdout
     assert "Mark the test with @pytest.mark.bad_day" in done.stdout
     assert left(project) == []
@@ -148,9 +150,9 @@ def test_coordinator(kafka_broker, send):
     send()
     consumer = Consumer({"bootstrap.servers": kafka_broker.bootstrap, "group.id": "billing"})
     consumer.commit(offsets=[TopicPartition("orders", 0, 1)], asynchronous=False)
-    before = kafka_broker._describe("billing").coordinator.id
+    before = kafka_broker._admin.describe("billing").coordinator.id
     with kafka_broker.kill_coordinator("billing"):
-        assert kafka_broker.story()[0].endswith(f"kill [{before}]")
+        assert kafka_broker.story()[0].endswith(f"kill: node {before} killed")
     consumer.close()
 
 @pytest.mark.bad_day(1)
@@ -176,7 +178,7 @@ def test_faults_reach_the_test_or_it_fails(project: Path) -> None:
     assert "2 failed, 3 passed, 1 warning, 2 errors" in said, said
     for reason in (
         "asks for brokers=1, but uses `kafka_broker`, which has 3",
-        "the mark `bad_day` takes only brokers",
+        "the mark `bad_day` takes only brokers, settings=, secure=",
         "there are no brokers to inject them into",
         "no client of the test has sent a request",
         "the fault that waited for DELETE_GROUPS",

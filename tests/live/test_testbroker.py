@@ -96,7 +96,9 @@ def project(tmp_path: Path) -> Path:
     return tmp_path
 
 
-def run(project: Path, *arguments: str) -> subprocess.CompletedProcess[str]:
+def run(
+    project: Path, *arguments: str, limit_s: float = PATIENCE_S
+) -> subprocess.CompletedProcess[str]:
     """pytest in that project, where this tree is installed."""
     command = [
         sys.executable,
@@ -115,7 +117,7 @@ def run(project: Path, *arguments: str) -> subprocess.CompletedProcess[str]:
         env={**os.environ, "PYTHONPATH": python_path(ROOT), "TMPDIR": str(project / "temporary")},
         capture_output=True,
         text=True,
-        timeout=PATIENCE_S,
+        timeout=limit_s,
         check=False,
     )
 
@@ -178,6 +180,26 @@ def test_a_group_of_the_consumer_protocol_is_rebalanced(count: int) -> None:
             wait_for(lambda: consumer.poll(0.1) or rebalance.done(), PATIENCE_S, "the rebalance")
             rebalance.result()
             assert len(revoked) == count // 2
+
+
+@pytest.mark.guard
+@pytest.mark.parametrize("protocol", ["classic", "consumer"])
+def test_a_rebalance_outlasts_its_wait_and_leaves_no_member(monkeypatch, protocol) -> None:
+    assigned = []
+    with kafka_broker(settings={"num.partitions": 2}, secure=True) as kafka:
+        admin = AdminClient(kafka.client_settings() | {"log_level": 0})
+        admin.create_topics([NewTopic("orders")])["orders"].result(PATIENCE_S)
+        settings = {"group.protocol": protocol, "group.id": "billing"}
+        with Consumer(kafka.client_settings() | settings) as consumer:
+            consumer.subscribe(["orders"], on_assign=lambda _, given: assigned.extend(given))
+            wait_for(lambda: consumer.poll(0.1) or assigned, PATIENCE_S, "an assignment")
+            with monkeypatch.context() as patch:
+                patch.setattr("partitions.fixture.rebalance.ADMIN_S", 0.1)
+                kafka.rebalance("billing")  # This thread holds the consumer.
+            members = kafka._admin.members
+            wait_for(lambda: len(members()) == 2, PATIENCE_S, "the second member")
+            kafka._end_rebalances()
+            assert [member.id for member in members()] == [consumer.memberid()]
 
 
 WITH_A_FILE = """

@@ -2,15 +2,21 @@
 
 from __future__ import annotations
 
+import json
 import shutil
 from contextlib import ExitStack
 
 import click
 
+from cli.shared_options import output_option
+
 
 @click.command(hidden=True)
 @click.argument("count", type=click.IntRange(1, 9))
-def brokers(count: int) -> None:
+@click.option("--secure", is_flag=True)
+@click.option("--fixture-settings", default="{}")
+@output_option
+def brokers(count: int, secure: bool, fixture_settings: str, output: str) -> None:
     """Run brokers for the fixture `kafka`, which sends commands on standard input."""
     from cli.dev import temporary
     from jepsen.clients.client import Unsuitable
@@ -20,7 +26,7 @@ def brokers(count: int) -> None:
     with temporary.locked_directory() as directory, ExitStack() as cleaning:
         cleaning.callback(shutil.rmtree, directory, ignore_errors=True)
         try:
-            fixture_brokers.main(directory, count)
+            fixture_brokers.main(directory, count, json.loads(fixture_settings), secure=secure)
         except Unsuitable:  # logs say why
             temporary.keep(directory)
             cleaning.pop_all()

@@ -5,7 +5,7 @@ from pathlib import Path
 
 from jepsen.faults import FAULTS
 from jepsen.links.proxies import open_proxies
-from jepsen.live.fixture_brokers import Brokers
+from jepsen.live.fixture_cluster import Brokers
 
 GUIDE = Path(__file__).resolve().parents[3] / "docs/start/testing.md"
 

@@ -1,0 +1,239 @@
+"""The brokers of the pytest fixture `kafka` in tests with faults."""
+
+from __future__ import annotations
+
+import secrets
+import time
+from collections.abc import Callable, Mapping, Sequence
+from functools import partial
+from pathlib import Path
+from time import monotonic
+from typing import Any, Final, TypeVar
+
+from jepsen.clients.blocking import Work, ask
+from jepsen.clients.client import Unsuitable
+from jepsen.links.kafka_relay import EncryptedRelay, KafkaRelay, RequestFaults
+from jepsen.links.proxies import Proxies
+from jepsen.systems.brokers import ClientSecurity
+from jepsen.systems.processes import POLL_S, READY_S
+from jepsen.systems.quorate import Quorate
+from metadata.cluster.records import FirstUser
+from partitions import wire
+from partitions.client import Address, Client, CoordinatorDestination
+from partitions.tools.client_settings.security import parse
+from partitions.tools.provisioning import fixture_settings, security
+from partitions.tools.provisioning.formatting import format_directory
+from raftlog.disk.properties import Properties, Voter
+
+T = TypeVar("T")
+WAL_SEGMENT_BYTES: Final = 8 * 1024 * 1024
+"""Small, because each broker preallocates two segments."""
+SETTLE_S: Final = 15.0
+ENCRYPTED: Final = (
+    "this fault has to read the requests, which TLS hides in the secure mode. Kills, pauses and "
+    "partitions work there"
+)
+
+
+class Brokers(Quorate):
+    """Brokers for tests: topics have replicas on all of them, and nothing is synced to disk.
+
+    The test's clients connect through proxies. Each broker has a second listener without a proxy,
+    at `address`, so that the fixture's own requests meet no faults and do not count as the test's.
+    """
+
+    separate_clients = frozenset[str]()
+    no_clock_faults = no_disk_faults = "the brokers were started before the test"
+    no_replacements = no_reassignments = "a test decides on the replicas of its topics"
+
+    def __init__(
+        self,
+        directory: Path,
+        links: Proxies,
+        nodes: Sequence[int],
+        of_test: Mapping[str, str] | None = None,
+        *,
+        secure: bool = False,
+    ) -> None:
+        """`of_test` has the broker settings that the test has given."""
+        super().__init__(directory, links, nodes)
+        self.request_faults = RequestFaults()
+        self.relay = partial(EncryptedRelay if secure else KafkaRelay, self.request_faults)
+        self.chosen: int | None = None
+        """The broker that the next fault should target. Faults aim at the node that the method
+        `leader` names, so that method returns this broker, whether it leads or not."""
+        self.release = links.release
+        self.is_draining = False
+        """Whether the fault `transfer` may have left a broker that does not want to lead."""
+        self._of_test = of_test or {}
+        self._keys = self.directory / security.FOLDER if secure else None
+        self._own_ports = {node: self.free_port() for node in nodes}
+        links.only_for_clients.update(self.clients.values())
+
+    def address(self, node: int) -> Address:
+        return Address("127.0.0.1", self._own_ports[node])
+
+    def document(self) -> dict[str, Any]:
+        """Return what clients need to connect, under the names of `quorate dev --output json`."""
+        keys = self._keys
+        admin = {security.ADMIN: str(security.client_config(keys, security.ADMIN))} if keys else {}
+        return {
+            "bootstrap": ",".join(map(self.for_clients, self.nodes)),
+            "own_bootstrap": self.bootstrap(),
+            "client_configs": admin,
+        }
+
+    def settings(self, node: int) -> dict[str, str | int]:
+        protocol = "SASL_SSL" if self._keys else "PLAINTEXT"
+        listens = self.links.listens_at(node, self.clients[node])
+        own = f"FIXTURE://{self.address(node)}"
+        return {
+            **super().settings(node),
+            "listeners": f"{protocol}://{listens},{own}",
+            "advertised.listeners": f"{protocol}://{self.for_clients(node)},{own}",
+            "listener.security.protocol.map": f"{protocol}:{protocol},FIXTURE:{protocol}",
+            "log.dirs": str(self._data(node)),
+            "default.replication.factor": min(3, len(self.nodes)),
+            "unsafe.no.fsync": True,
+            "wal.part.bytes": WAL_SEGMENT_BYTES,
+            # Leaderships that return to a restarted broker would be a failover in a later test.
+            "auto.leader.rebalance.enable": False,
+            **(security.broker_settings(self._keys, node) if self._keys else {}),
+            **self._of_test,
+        }
+
+    def _data(self, node: int) -> Path:
+        return self.directory / f"broker-{node}" / "data"  # as in `quorate dev`
+
+    def start(self) -> None:
+        """Start the brokers, and wait until they serve. Raises SettingsRefused and Unsuitable."""
+        for node in self.nodes:
+            self._configure(node)
+        fixture_settings.check(self._of_test, self._config(self.nodes[0]))
+        hosts = {node: self.links.address(node) for node in self.nodes}
+        users: tuple[FirstUser, ...] = ()
+        if self._keys:
+            users = security.prepare(self._keys, self._cluster, hosts, self.document()["bootstrap"])
+            settings = security.client_settings(self._keys, security.ADMIN)
+            self.client_security = ClientSecurity(settings, parse(settings, READY_S))
+        voters = tuple(
+            Voter(node, secrets.token_bytes(16), host, self.peers[node])
+            for node, host in hosts.items()
+        )
+        for voter in voters:
+            identity = Properties(self._cluster, voter.node_id, voter.directory_id, voters)
+            format_directory(
+                self._data(voter.node_id), identity, ignore_formatted=False, users=users
+            )
+        self.heal()
+        self.wait_until(self.knows_all)
+
+    def stop(self) -> None:
+        """Kill the brokers: their data is deleted anyway, and a fault could delay a shutdown."""
+        for node in self.nodes:
+            self.kill(node)
+        super().stop()
+
+    def prepare_frames(self) -> str:
+        return ENCRYPTED if self._keys else ""
+
+    def hand_over(self, node: int | None) -> None:
+        self.is_draining |= node is not None
+        super().hand_over(node)
+        self.is_draining = node is not None
+
+    def leader(self) -> int | None:
+        return self.chosen
+
+    def settle(self) -> bool:
+        """Wait until all brokers serve, and until the elections and the catching up after a fault
+        are over. Return False if the latter takes too long, as with a throttled reassignment."""
+        self.wait_until(self.knows_all)
+        return _eventually(self._is_settled)
+
+    def _is_settled(self) -> bool:
+        views = []
+        for answer in map(self._metadata, self.nodes):
+            if answer is None or len(answer.brokers) < len(self.nodes):
+                return False
+            parts = [(each.name, part) for each in answer.topics for part in each.partitions]
+            if any(p.leader_id < 0 or len(p.isr_nodes) < len(p.replica_nodes) for _, p in parts):
+                return False
+            views.append({(name, part.partition_index): part.leader_id for name, part in parts})
+        return all(view == views[0] for view in views)
+
+    def wait_for_user(self, name: str) -> None:
+        """Wait until the running brokers know a new user. One that is cut off never does, so the
+        wait has a limit."""
+        request = wire.describe_user_scram_credentials.DescribeUserScramCredentialsRequest(
+            users=None
+        )
+
+        def knows(node: int) -> bool:
+            answer = self._ask(node, lambda client: client.send(self.address(node), request))
+            return answer is not None and any(each.user == name for each in answer.results)
+
+        _eventually(lambda: all(map(knows, self.running())))
+
+    def knows_all(self, node: int) -> bool:
+        """Return whether the node answers Metadata requests, and lists all brokers in them."""
+        answer = self._metadata(node)
+        return answer is not None and len(answer.brokers) == len(self.nodes)
+
+    def leader_of(self, topic: str, partition: int) -> int:
+        """Wait for the partition to have a running leader, and return its node.
+
+        Raise ValueError if the partition does not exist, and Unsuitable if no leader appears in
+        time.
+        """
+        running, deadline = self.running(), monotonic() + READY_S
+        while monotonic() < deadline:
+            for answer in filter(None, map(self._metadata, running)):
+                leader = _leader(answer, topic, partition)
+                if leader in running:
+                    return leader
+            time.sleep(POLL_S)
+        raise Unsuitable(f"partition {partition} of {topic} has no leader to inject a fault into")
+
+    def coordinator_of(self, group: str) -> int:
+        """Wait for the consumer group to have a running coordinator, and return its node."""
+        running, deadline = self.running(), monotonic() + READY_S
+        while running and monotonic() < deadline:
+            for node in running:
+                found = self._ask(
+                    node, lambda client: client.coordinator(CoordinatorDestination(group))
+                )
+                if found is not None and found in running:
+                    return found
+            time.sleep(POLL_S)
+        raise Unsuitable(f"group {group!r} has no coordinator to inject a fault into")
+
+    def _metadata(self, node: int) -> wire.metadata.MetadataResponse | None:
+        """Request the metadata of all topics from a node. Return None if it does not respond."""
+        return self._ask(node, Client.metadata)
+
+    def _ask(self, node: int, look: Work[T]) -> T | None:
+        return ask(self.address(node), look, self.client_security.security)
+
+
+def _leader(answer: Any, topic: str, partition: int) -> int:
+    topics = {each.name: each.partitions for each in answer.topics if not each.is_internal}
+    if topic not in topics:
+        known = f"only {', '.join(sorted(topics))}" if topics else "and no other topic either"
+        raise ValueError(f"there is no topic {topic!r}, {known}")
+    leaders = {each.partition_index: each.leader_id for each in topics[topic]}
+    if partition not in leaders:
+        raise ValueError(
+            f"there is no partition {partition}: {topic} has {len(leaders)} partitions, "
+            "the first is 0"
+        )
+    return int(leaders[partition])
+
+
+def _eventually(holds: Callable[[], bool]) -> bool:
+    deadline = monotonic() + SETTLE_S
+    while not holds():
+        if monotonic() > deadline:
+            return False
+        time.sleep(POLL_S)
+    return True
