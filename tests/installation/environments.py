@@ -2,8 +2,9 @@
 
     python -m tests.installation.environments lowest quixstreams faststream
 
-`lowest` has every library at its lower bound. The others have the newest release of a framework
-for Kafka, and get quorate from a wheel and from a git URL. All of them need pip's index.
+`lowest` has every library at its lower bound, and also runs the tests that lean most on libraries:
+those of tables and of the registry. The others have the newest release of a framework for Kafka,
+and get quorate from a wheel and from a git URL. All of them need pip's index.
 """
 
 from __future__ import annotations
@@ -27,6 +28,11 @@ from tests.live.cluster import ROOT
 
 EXTRAS = ("console", "etcd", "registry", "tables")
 FRAMEWORKS = {"quixstreams": "quixstreams", "faststream": "faststream[cli,confluent,kafka]"}
+LOWEST_TESTS = (
+    *("tests/partitions/tools/tables", "tests/partitions/registry/formats"),
+    "tests/cli/servers/registry",
+    *("-m", "not live and not soak", "-k", "not pandas"),  # pandas and polars are no dependencies.
+)
 PROJECT = {
     "pytest.ini": "[pytest]\nkafka_apply = topics.toml\n",
     "order.proto": 'syntax = "proto3"; message Order { string item = 1; }',
@@ -126,7 +132,8 @@ def check(name, folder, sources):
         command = [sys.executable, "-m", "pip", "--python", programs / "python", *words]
         return run(*command, QUORATE_COMPILED="0").splitlines()
 
-    present = lowest_versions() if name == "lowest" else [FRAMEWORKS[name]]
+    is_lowest = name == "lowest"
+    present = [*lowest_versions(), "hypothesis", "pytest-trio"] if is_lowest else [FRAMEWORKS[name]]
     pip("install", "--no-compile", "pytest", *present)
     before = set(pip("freeze"))
     for source in sources:
@@ -134,6 +141,8 @@ def check(name, folder, sources):
         replaced = before - set(pip("freeze"))
         assert not replaced, f"the installation has replaced {replaced}"
         use(programs, project)
+        if is_lowest:
+            print(run(programs / "python", "-m", "pytest", "-q", *LOWEST_TESTS, cwd=ROOT), end="")
         pip("uninstall", "--yes", "quorate")
         shown = sorted(x for x in before if x.startswith((name, "confluent-kafka", "click")))
         print(f"ok: {name} ({', '.join(shown)}), from {source}")

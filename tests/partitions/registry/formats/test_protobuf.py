@@ -217,8 +217,9 @@ def test_a_generated_descriptor_survives_the_text(module: object) -> None:
         "service S { rpc Do (stream M) returns (M) { option deprecated = true; } }",
         'edition = "2023"; message M { reserved old; int32 a = 1 '
         "[features.field_presence = IMPLICIT]; M m = 2 [features.message_encoding = DELIMITED]; }",
+        'edition = "2024"; message M { int32 a = 1; }',
     ],
-    ids=["proto2", "editions"],
+    ids=["proto2", "editions", "edition 2024"],
 )
 def test_other_syntaxes_survive_the_stored_text(text: str) -> None:
     schema = proto(text)
