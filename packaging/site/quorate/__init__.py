@@ -6,7 +6,8 @@
 | `quorate.testbroker` | brokers for tests | `partitions.testbroker` |
 | `quorate.suite` | what a system under `quorate jepsen` needs | `jepsen.adapter` |
 
-`quorate.read_table` gives a topic to polars, pandas or DuckDB.
+`quorate.read_table` gives a topic to polars, pandas or DuckDB. Its errors are here too; all are
+kinds of `quorate.Failed`.
 
 PYTEST_DONT_REWRITE: it may be imported before pytest.
 """
@@ -22,6 +23,15 @@ __all__ = [
     "bad_day",
     "kafka_broker",
     "read_table",
+    "AuthenticationFailed",
+    "ClusterUnavailable",
+    "Denied",
+    "Failed",
+    "Invalid",
+    "NotFound",
+    "SampleTooSmall",
+    "TimedOut",
+    "Unreachable",
     "UnreadableRecord",
     "store",
     "suite",
@@ -30,7 +40,17 @@ __all__ = [
 
 if TYPE_CHECKING:
     from partitions.testbroker import bad_day, kafka_broker
-    from partitions.tools.tables.options import UnreadableRecord
+    from partitions.tools.errors import (
+        AuthenticationFailed,
+        ClusterUnavailable,
+        Denied,
+        Failed,
+        Invalid,
+        NotFound,
+        TimedOut,
+        Unreachable,
+    )
+    from partitions.tools.tables.options import SampleTooSmall, UnreadableRecord
     from partitions.tools.tables.read_table import read_table
     from quorate import store, suite, testbroker
     from raftlog import __version__

@@ -17,6 +17,15 @@ MEMBERS = {
     "bad_day": "partitions.testbroker",
     "kafka_broker": "partitions.testbroker",
     "read_table": "partitions.tools.tables.read_table",
+    "AuthenticationFailed": "partitions.tools.errors",
+    "ClusterUnavailable": "partitions.tools.errors",
+    "Denied": "partitions.tools.errors",
+    "Failed": "partitions.tools.errors",
+    "Invalid": "partitions.tools.errors",
+    "NotFound": "partitions.tools.errors",
+    "TimedOut": "partitions.tools.errors",
+    "Unreachable": "partitions.tools.errors",
+    "SampleTooSmall": "partitions.tools.tables.options",
     "UnreadableRecord": "partitions.tools.tables.options",
 }
 LAYERS = ("cli", "jepsen", "partitions", "metadata", "raftlog")
