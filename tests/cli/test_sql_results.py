@@ -78,7 +78,8 @@ def test_pandas_reads_back_a_frame_that_it_has_saved(topics, tmp_path):
     import pandas
 
     topics.put([{"n": 2**62 + 1, "o": {"l": [1], "j": 1}, "j": 1}, {"o": {"j": "a"}, "j": "a"}])
-    frame = topics.table().to_pandas()
+    with pytest.warns(UserWarning, match="make JSON"):
+        frame = topics.table().to_pandas()
     assert frame["o"].struct.field("l").list.len()[0] == 1
     joined = frame.merge(frame[["_offset"]], on="_offset")
     for each in (frame, frame[frame["_offset"] < 5].copy(), pandas.concat([frame] * 2), joined):

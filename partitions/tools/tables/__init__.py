@@ -11,6 +11,6 @@ error. If a larger sample would cure that, `query` starts again.
 - `columns` decodes keys or values. `schemas` finds the decoder in `formats` for each, and `layout`
   merges the schema versions into one type.
 - `table` puts the rows together, and `frames` converts them for pandas.
-- `usage` finds the columns that an SQL query uses, and `query` gives these to DuckDB. `doubts`
-  warns about misleading columns, and `rewriting` prepares results for output.
+- `usage` finds the columns that an SQL query uses, and `query` gives these to DuckDB. `json_fields`
+  warns of fields that are JSON, and `rewriting` prepares results for output.
 """

@@ -89,7 +89,7 @@ class Column:
         self._is_text = self._is_long = True
         self._no_registry: Exception | None = None
         self._first_cause: str | None = None
-        self._layout = TableLayout(SchemaHistory([], [], set()))
+        self.layout = TableLayout(SchemaHistory([], [], set()))
         self._layout_with = lru_cache(maxsize=64)(self._new_layout)
         self._would_change = lru_cache(maxsize=64)(self._changes_with)
         self.sampled = 0
@@ -187,8 +187,8 @@ class Column:
         if self._form == "auto" and self.sampled and not self._is_structured():
             self._form = "text" if self._is_text else "bytes"
         if self._form not in _PLAIN:
-            self._layout = self._new_layout(None)
-            self.whole_type = self._type_for(self._layout, self._observed)
+            self.layout = self._new_layout(None)
+            self.whole_type = self._type_for(self.layout, self._observed)
         if self._form == "auto" and not self.sampled and self.whole_type == pa.null():
             self._form = "text" if self._is_text else "bytes"
         self.whole_type = _PLAIN.get(self._form, self.whole_type)
@@ -244,7 +244,8 @@ class Column:
 
     def narrow(self, selection: Selection) -> None:
         """Decode only the fields in `selection` from now on. They must be among the fields that
-        were selected when this column was created."""
+        were selected when this column was created. A value fails if it has one that the type
+        lacks."""
         self._selection = selection
 
     @property
@@ -253,24 +254,15 @@ class Column:
         it."""
         return settled(selected(self.whole_type, self._selection))
 
-    @property
-    def has_event_types(self) -> bool:
-        """Return whether the records from which this column's type was inferred mix Avro records or
-        Protobuf messages of several names."""
-        return self._layout.has_event_types
-
-    @property
-    def has_messages_as_json(self) -> bool:
-        """Return whether the topic mixes Protobuf messages whose fields become table columns with
-        ones that can only be given as JSON, in the column `_value`."""
-        return self._layout.has_messages_as_json
-
-    @property
-    def kept_integers(self) -> set[Path]:
-        """Return the paths of the Protobuf integer fields whose type is narrower in the newest
-        schema version than in an older one. Their values are kept as written, where a Protobuf
-        reader would wrap them."""
-        return self._layout.kept_integers()
+    def newer_defaults(self) -> set[Path]:
+        """Return the fields whose default would change if a record used another version."""
+        found: set[Path] = set()
+        own = self.layout.defaults(self._observed)
+        for further in self.layout.unwritten:
+            history = self._schemas.history([*self._observed, further])._replace(unwritten=[])
+            other = TableLayout(history).defaults(self._observed)
+            found |= {key[1] for key in own.keys() | other.keys() if own.get(key) != other.get(key)}
+        return found
 
     @property
     def first_cause(self) -> str | None:
@@ -327,7 +319,7 @@ class Column:
         return version.decoder.decode(values, wanted, self._selection, self._step(version))
 
     def _layout_of(self, version: SchemaVersion) -> TableLayout:
-        return self._layout if version in self._observed else self._layout_with(version)
+        return self.layout if version in self._observed else self._layout_with(version)
 
     def _step(self, version: SchemaVersion) -> ConversionStep:
         """Return the conversion from values of the schema `version` to this column's Arrow type, or
@@ -339,7 +331,7 @@ class Column:
         if isinstance(version.decoder, RefusingDecoder):
             raise InvalidData(version.decoder.cause)
         layout = self._layout_of(version)
-        if layout is not self._layout and layout.changes(self._layout, self._selection):
+        if layout is not self.layout and layout.changes(self.layout, self._selection):
             raise InvalidData(
                 f"The record's schema {version.id} changes how other records are read."
             )
@@ -388,7 +380,7 @@ class Column:
         observed = self._observed | {version: merged(self._observed.get(version, pa.null()), found)}
         before, after = self.whole_type, self._type_for(layout, observed)
         is_same = selected(before, self._selection) == selected(after, self._selection)
-        return not is_same or layout.changes(self._layout, self._selection)
+        return not is_same or layout.changes(self.layout, self._selection)
 
 
 def _require_same_case(given: pa.DataType, found: pa.DataType) -> None:

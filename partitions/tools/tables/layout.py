@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Iterator, Mapping
+from collections.abc import Hashable, Iterable, Iterator, Mapping
 from functools import reduce
 from typing import Final
 
@@ -16,8 +16,11 @@ from partitions.tools.tables.formats.steps import (
     SAME,
     AsField,
     ConversionStep,
+    Fill,
+    KeepInteger,
+    Symbols,
     chain,
-    kept_integers,
+    nested_steps,
 )
 from partitions.tools.tables.schemas import SchemaHistory, SchemaVersion
 
@@ -35,7 +38,7 @@ class TableLayout:
     """
 
     def __init__(self, history: SchemaHistory) -> None:
-        self._history = history
+        self._history, self.unwritten = history, history.unwritten
         versions = [*history.written, *history.unwritten]
         keys = {each: list(_keys(each, each in history.of_subject)) for each in versions}
         numbers = connected(keys.values())
@@ -90,7 +93,19 @@ class TableLayout:
         """Return the paths of the Protobuf integer fields whose type in the newest schema version
         cannot hold all values of an older version. Such values are kept as written, instead of
         being wrapped."""
-        return {path for x in self._history.written for path in kept_integers(self.steps[x])}
+        found = (each for x in self._history.written for each in nested_steps(self.steps[x]))
+        return {path for path, step in found if isinstance(step, KeepInteger)}
+
+    def defaults(
+        self, versions: Iterable[SchemaVersion]
+    ) -> dict[tuple[SchemaVersion, Path], object]:
+        """Return what the newest written version fills in for absent fields and unknown symbols."""
+        return {
+            (version, path): step
+            for version in versions
+            for path, step in nested_steps(self.steps[version])
+            if isinstance(step, Fill) or (isinstance(step, Symbols) and version.format == "AVRO")
+        }
 
     def changes(self, earlier: TableLayout, selection: Selection) -> bool:
         """Return whether this mapping from schema versions to table columns would decode any record

@@ -54,6 +54,12 @@ class TableOptions:
         if not all(hasattr(each, "__index__") and each >= 0 for each in numbers):
             raise Invalid("partitions, offsets and the sample must be non-negative integers")
 
+    @property
+    def has_bounds(self) -> bool:
+        """Whether times, offsets or partitions limit the records."""
+        bounds = self.since_ms, self.until_ms, self.partitions, self.start_offset, self.end_offset
+        return any(bounds)
+
 
 class UnreadableRecord(Failed):
     """A record does not fit the table's columns, or was deleted before it could be read."""

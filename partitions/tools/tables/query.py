@@ -7,6 +7,7 @@ import threading
 from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import wait
 from dataclasses import replace
+from functools import partial
 from tempfile import TemporaryDirectory
 from typing import Any, Final, Protocol
 
@@ -18,11 +19,18 @@ from partitions.tools.admin import connecting
 from partitions.tools.admin.topic_partitions import why_unlisted
 from partitions.tools.errors import Failed, Invalid
 from partitions.tools.notices import ProgressReporter, note
-from partitions.tools.tables import doubts
-from partitions.tools.tables.formats.arrow_types import TypeTag, settled, tagged, with_leaves
+from partitions.tools.tables import json_fields
+from partitions.tools.tables.formats.arrow_types import (
+    TypeTag,
+    folded,
+    settled,
+    tagged,
+    with_leaves,
+)
 from partitions.tools.tables.formats.merging import alike
-from partitions.tools.tables.options import SAMPLE_ALL, SampleTooSmall, TableOptions
-from partitions.tools.tables.table import TopicTable
+from partitions.tools.tables.formats.selection import selected
+from partitions.tools.tables.options import SampleTooSmall, TableOptions
+from partitions.tools.tables.table import OF_ERRORS, TopicTable
 from partitions.tools.tables.usage import ColumnUsage, usage_of
 from partitions.tools.target import Target
 from partitions.tools.threads import CHECK_S, started
@@ -84,17 +92,30 @@ def run_query(
 
 
 class _Table(TopicTable):
-    """A `TopicTable` that saves the exception raised while DuckDB reads it, in `failure`. DuckDB
-    itself only passes on the exception's text."""
+    """A `TopicTable` that notes how far DuckDB has read it, and the exception that ended the read.
+    DuckDB itself only passes on the exception's text."""
 
     failure: Failed | None = None
+    is_begun = is_finished = False
 
     def __iter__(self) -> Iterator[pa.RecordBatch]:
+        self.is_begun = True
         try:
             yield from super().__iter__()
         except Failed as error:
             self.failure = error
             raise
+        self.is_finished = True
+
+    def may_depend_on_sample(self, usage: ColumnUsage) -> bool:
+        """Return whether the answer so far could differ if all records had decided the columns.
+
+        A record that contradicts the sample only shows when it is read. DuckDB stops early for a
+        LIMIT, and reads nothing if the types already answer a filter.
+        """
+        if usage.absent_from(self.outline):
+            return not self.is_finished or self.has_outgrown_sample
+        return not self.is_begun and bool(selected(self.outline, usage.computed).num_fields)
 
 
 class _NeedsAllRecords(Exception):
@@ -119,7 +140,7 @@ class _Query:
         self._options, self._schemas = options, schemas
         self._tables: list[_Table] = []
         self._warned: set[str] = set()
-        self._has_printed = self._lacks_errors = False
+        self._is_final = self._lacks_errors = False
         self.fetched = 0
         self.stopped = threading.Event()
 
@@ -131,7 +152,8 @@ class _Query:
             if len(statements) != 1 or statements[0].type.name not in _QUERIES:
                 raise Invalid("give one query, such as SELECT or DESCRIBE; topics are only read")
             usage = usage_of(self._database, text)
-            self._lacks_errors = self._options.errors != "keep" and doubts.names_errors(usage)
+            names_errors = any(folded(path[0]) in OF_ERRORS for path in usage.paths if path)
+            self._lacks_errors = names_errors and self._options.errors != "keep"
             topics = self._topics(usage)
             if unused := self._schemas.keys() - topics:
                 raise Invalid(f"--schema names {min(unused)}, but the query has no such topic")
@@ -139,9 +161,7 @@ class _Query:
                 try:
                     return self._attempt(text, usage, topics, write)
                 except _NeedsAllRecords:
-                    note(
-                        "quorate: the sample is too small for this query: retrying with --sample 0"
-                    )
+                    note("quorate: the sample may be too small: retrying with --sample 0")
                     self._options = replace(self._options, sample=0)
                 except _NeedsAllColumns:
                     usage = replace(usage, selection=None)
@@ -151,32 +171,43 @@ class _Query:
     def _attempt(self, text: str, usage: ColumnUsage, topics: list[str], write: Writer) -> None:
         self._tables = [self._table(topic, usage) for topic in topics]
         sampled = [each for each in self._tables if not each.is_sample_whole]
-        if any(doubts.computes_with_unknown_types(each, usage) for each in sampled):
+        if any(usage.needs_unknown_type(each.outline) for each in sampled):
             raise _NeedsAllRecords
+        spellings = [name for each in self._tables for name in each.column_names]
+        for table in sampled:
+            absent = {name for name, *_ in usage.absent_from(table.outline)}
+            # SQL ignores case, but the JSON parser has to be told each spelling.
+            table.watch_for(absent | {x for x in spellings if folded(x) in map(folded, absent)})
         for table in self._tables:
-            doubts.require_numbers(table, usage)
+            json_fields.require_numbers(table.topic, table.outline, usage.computed)
             self._database.register(table.topic, table)
         try:
             result = self._database.sql(text)
         except duckdb.BinderException:
-            if doubts.lacks_names(self._tables, usage):
-                if sampled:
-                    raise _NeedsAllRecords from None
-                for sentence in filter(None, (x.unreadable(even_some=True) for x in self._tables)):
-                    self._warn(sentence)  # These values may have the missing field.
+            if sampled:
+                raise _NeedsAllRecords from None
+            for sentence in filter(None, (x.unreadable(even_some=True) for x in self._tables)):
+                self._warn(sentence)  # These values may have a missing field.
             self._warn_of_columns(usage)
             if usage.selection is None:
                 raise
             self._bind_to_all_columns(text)
             raise _NeedsAllColumns from None
         self._warn_of_columns(usage)
+        commit = partial(self._commit, sampled, usage)
         try:
-            write(result, on_print=self._on_print)
+            write(result, on_print=commit)
         except duckdb.Error:
-            is_too_small = any(isinstance(each.failure, SampleTooSmall) for each in sampled)
-            if is_too_small and not self._has_printed:
+            if not self._is_final and any(isinstance(x.failure, SampleTooSmall) for x in sampled):
                 raise _NeedsAllRecords from None
             raise
+        commit()  # A file is written without printing.
+
+    def _commit(self, sampled: list[_Table], usage: ColumnUsage) -> None:
+        """Take the last chance to start again, before the user sees any of the result."""
+        if not self._is_final and any(each.may_depend_on_sample(usage) for each in sampled):
+            raise _NeedsAllRecords
+        self._is_final = True
 
     def _bind_to_all_columns(self, text: str) -> None:
         """Have DuckDB resolve the SQL query `text` against empty tables that have all of the
@@ -224,16 +255,13 @@ class _Query:
 
     def _warn_of_columns(self, usage: ColumnUsage) -> None:
         for table in self._tables:
-            for sentence in doubts.warnings(table, usage):
+            for sentence in table.cautions(usage.selection):
                 self._warn(sentence)
 
     def _warn(self, sentence: str) -> None:
         if sentence not in self._warned:
             self._warned.add(sentence)
             note(f"quorate: warning: {sentence}")
-
-    def _on_print(self) -> None:
-        self._has_printed = True
 
     def _on_poll(self, count: int) -> None:
         self.fetched += count
@@ -250,9 +278,6 @@ class _Query:
         advice = _NEEDS_QUOTES if 'near "-"' in reason or "because schema" in reason else ""
         if self._lacks_errors and isinstance(error, duckdb.BinderException):
             advice = advice or _NEEDS_KEEP
-        is_sampled = not all(each.is_sample_whole for each in self._tables)
-        if is_sampled and isinstance(error, duckdb.BinderException):
-            advice = advice or SAMPLE_ALL
         return (Invalid if isinstance(error, _MISTAKES) else Failed)(reason, advice)
 
 

@@ -9,6 +9,7 @@ from duckdb import DuckDBPyRelation as Relation
 from duckdb import SQLExpression
 
 from partitions.tools.errors import Invalid
+from partitions.tools.tables.formats.arrow_types import identifier
 
 Change = Callable[[str, Any, str], str]
 """A function that rewrites one scalar value of a query's result. It takes the value's SQL
@@ -24,16 +25,6 @@ def rewritten(result: Relation, change: Change) -> Relation:
         value = _Column(name, change).rewritten(f"#{number}", kind, 0)
         columns.append(SQLExpression(value).alias(name))
     return result.project(*columns)
-
-
-def literal(text: str) -> str:
-    """Quote a text as an SQL string literal."""
-    return "'" + text.replace("'", "''") + "'"
-
-
-def identifier(text: str) -> str:
-    """Quote a text as an SQL identifier."""
-    return '"' + text.replace('"', '""') + '"'
 
 
 class _Column:

@@ -3,30 +3,47 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from typing import Any, Final, NoReturn
 
 import numpy as np
 import pyarrow as pa
 
 from partitions.tools.errors import Invalid
+from partitions.tools.tables import json_fields
 from partitions.tools.tables.columns import Column, Misfit
 from partitions.tools.tables.fetching import DeletedRange, RecordColumns, Unused
 from partitions.tools.tables.formats.arrow_types import (
     JSON_TEXT,
     Path,
     TypeTag,
+    bare,
     children_of,
     fields_of,
     folded,
     leaves,
+    listed,
+    settled,
     tag_of,
     tagged,
     with_leaves,
 )
-from partitions.tools.tables.formats.selection import Selection, is_selected, selected, within
+from partitions.tools.tables.formats.conversion import converted
+from partitions.tools.tables.formats.merging import alike
+from partitions.tools.tables.formats.selection import (
+    Selection,
+    is_selected,
+    selected,
+    selection_of,
+    within,
+)
 from partitions.tools.tables.layout import VALUE
-from partitions.tools.tables.options import SampleTooSmall, TableOptions, UnreadableRecord
+from partitions.tools.tables.options import (
+    SAMPLE_ALL,
+    SampleTooSmall,
+    TableOptions,
+    UnreadableRecord,
+)
 from partitions.tools.tables.schemas import TopicSchemas
 from partitions.tools.tables.snapshot import TopicSnapshot
 from partitions.tools.target import Target
@@ -36,6 +53,7 @@ _HEADERS: Final = pa.list_(pa.struct({"key": pa.string(), "value": pa.binary()})
 _PLACES: Final = {"_partition": pa.int32(), "_offset": pa.int64(), "_timestamp": _TIMESTAMP}
 OF_ERRORS: Final = {"_error": pa.string(), "_raw_key": pa.binary(), "_raw_value": pa.binary()}
 _RESERVED: Final = (*_PLACES, "_key", "_headers", *OF_ERRORS)
+_AS_TEXT: Final = tagged(JSON_TEXT, TypeTag.AS_TEXT)
 _EVENT_TYPE: Final = "_type"
 _SUFFIX: Final = re.compile(r"_\d+$")
 
@@ -64,7 +82,10 @@ class TopicTable:
         and types that DuckDB takes without loss.
         """
         self.topic = topic
+        self.has_outgrown_sample = False
+        """Whether a record was read that would have fitted with a larger sample."""
         self._keeps_errors = options.errors == "keep"
+        self._for_sql, self._has_bounds = for_sql, options.has_bounds
         if any(is_selected(selection, name) for name in OF_ERRORS):
             selection = None  # Any field can be the cause of an error.
         given = _given_type(options.schema)
@@ -97,38 +118,37 @@ class TopicTable:
     def _lay_out(self, selection: Selection, for_sql: bool) -> None:
         kind = self._value.whole_type
         fields = fields_of(kind) if pa.types.is_struct(kind) else {VALUE: kind}
-        self._names = _column_names(list(fields), for_sql)
+        self.column_names = _column_names(list(fields), for_sql)
+        """The name of each field's column, which may have a suffix."""
         own = _PLACES | {"_key": self._key.whole_type, "_headers": _HEADERS}
         own |= OF_ERRORS if self._keeps_errors else {}
         self._event_type = _EVENT_TYPE
-        while self._event_type in map(folded, self._names.values()):
+        while self._event_type in map(folded, self.column_names.values()):
             self._event_type += "_"
-        own |= {self._event_type: pa.string()} if self._value.has_event_types else {}
-        self._outline = pa.struct({self._names[k]: x for k, x in fields.items()} | own)
+        own |= {self._event_type: pa.string()} if self._value.layout.has_event_types else {}
+        self.outline = pa.struct({self.column_names[k]: x for k, x in fields.items()} | own)
+        """All columns, with the tags from which warnings are derived. Those that the query does
+        not use may have the null type."""
 
+        self._used = _used_fields(selection, self.column_names)
         self._has_value = pa.types.is_struct(kind) or is_selected(selection, VALUE)
         if pa.types.is_struct(kind):
-            self._value.narrow(_used_fields(selection, self._names))
+            self._value.narrow(self._used)
             fields = fields_of(self._value.type)
         else:
             fields = {VALUE: self._value.type} if self._has_value else {}
         own |= {"_key": self._key.type}
-        columns = {self._names[name]: inner for name, inner in fields.items()}
+        columns = {self.column_names[name]: inner for name, inner in fields.items()}
         # DuckDB needs at least one column, also for `count(*)`.
         columns |= {k: x for k, x in own.items() if k == "_offset" or is_selected(selection, k)}
-        self.schema = pa.schema(columns)
+        nested = {k: x for k, x in columns.items() if pa.types.is_nested(x) and not for_sql}
+        self._savable = {k: with_leaves(x, _json_as_text) for k, x in nested.items()}
+        self.schema = pa.schema(columns | {k: settled(x) for k, x in self._savable.items()})
 
-    @property
-    def outline(self) -> pa.StructType:
-        """Return the table's columns as one Arrow struct type, still with the internal annotations
-        (`TypeTag`) from which warnings are derived. Columns that the query does not use may have
-        the null type."""
-        return self._outline
-
-    @property
-    def column_names(self) -> dict[str, str]:
-        """Map each field of the records' values to its column's name, which may have a suffix."""
-        return self._names
+    def watch_for(self, names: Iterable[str]) -> None:
+        """Treat a record as not fitting if it has one of these fields, and the table does not."""
+        if self._used is not None and pa.types.is_struct(self._value.whole_type):
+            self._value.narrow((selection_of((each,) for each in names) or {}) | self._used)
 
     @property
     def is_sample_whole(self) -> bool:
@@ -150,46 +170,56 @@ class TopicTable:
     def cautions(self, selection: Selection = None) -> list[str]:
         """Return warnings about the columns in `selection` (all for None) whose values may surprise
         the user, such as times that were truncated to microseconds."""
-        ways = self._lost_digits, self._hidden_fields, self._kept_integers
-        return [sentence for way in ways if (sentence := way(selection))]
+        return [
+            *json_fields.warnings(self.topic, self.outline, selection, for_sql=self._for_sql),
+            *self._cautions_of_values(selection),
+            *self._cautions_of_columns(selection),
+        ]
 
-    def _kept_integers(self, selection: Selection) -> str | None:
-        """Return a warning that names the selected integer fields whose values are kept as written,
-        although a Protobuf reader with the newest schema would wrap them to a narrower type.
-        Returns None if there are no such fields."""
-        kept: set[Path] = {("_key", *path) for path in self._key.kept_integers}
-        kept |= {(self._names.get(x[0], VALUE), *x[1:]) for x in self._value.kept_integers if x}
-        found = leaves(selected(self._outline, selection))
-        if names := [".".join(path) for path, _ in found if path in kept]:
-            return (
-                f"the integers in {', '.join(names)} of {self.topic} are as they were written; "
-                "Protobuf would wrap those that do not fit the type of the newest version"
-            )
-        return None
+    def _cautions_of_values(self, selection: Selection) -> Iterator[str]:
+        found, names = dict(leaves(selected(self.outline, selection))), self.column_names
 
-    def _lost_digits(self, selection: Selection) -> str | None:
-        """Return a warning that names the time columns in `selection` whose values are truncated to
-        microseconds, or None if there are none."""
-        found = leaves(selected(self._outline, selection))
-        if names := [".".join(path) for path, kind in found if tag_of(kind) is TypeTag.CUT]:
-            return (
-                f"the times in {', '.join(names)} of {self.topic} are cut to microseconds, because "
+        def below(paths_of: Callable[[Column], set[Path]]) -> list[Path]:
+            starts = {("_key", *path) for path in paths_of(self._key)}
+            starts |= {(names.get(x[0], VALUE), *x[1:]) for x in paths_of(self._value) if x}
+            return [x for x in found if any(x[: end + 1] in starts for end in range(len(x)))]
+
+        if paths := [path for path, kind in found.items() if tag_of(kind) is TypeTag.CUT]:
+            yield (
+                f"the times in {listed(paths)} of {self.topic} are cut to microseconds, because "
                 "no type holds all of them exactly"
             )
-        return None
+        if paths := below(lambda column: column.layout.kept_integers()):
+            yield (
+                f"the integers in {listed(paths)} of {self.topic} are as they were written; "
+                "Protobuf would wrap those that do not fit the type of the newest version"
+            )
+        if self._has_bounds and (paths := below(Column.newer_defaults)):
+            yield (
+                f"a schema version that this range lacks changes the default of {listed(paths)} "
+                f"in {self.topic}, so the same rows may have another value in a wider range"
+            )
+        is_guess = not self._for_sql and not self.is_sample_whole
+        if is_guess and (paths := [path for path, kind in found.items() if pa.types.is_null(kind)]):
+            yield (
+                f"the sample of {self.topic} has only nulls in {listed(paths)}, which DuckDB may "
+                f"filter without reading any record; {SAMPLE_ALL}"
+            )
 
-    def _hidden_fields(self, selection: Selection) -> str | None:
-        """Return a warning if `selection` has columns that come from message fields, but some of
-        the topic's Protobuf messages are only available as JSON in the column `_value`, and so have
-        nulls in those columns. Otherwise return None."""
-        is_used = any(is_selected(selection, x) for x in self._names.values() if x != VALUE)
-        if is_used and self._value.has_messages_as_json:
-            return (
+    def _cautions_of_columns(self, selection: Selection) -> Iterator[str]:
+        columns = self.column_names
+        used = {folded(name) for name in columns if is_selected(selection, columns[name])}
+        if self._for_sql and (names := [x for x in alike(columns) if folded(x) in used]):
+            yield (
+                f"the fields {', '.join(names)} of {self.topic} differ only in case, "
+                "so their columns are " + ", ".join(columns[each] for each in names)
+            )
+        if used - {VALUE} and self._value.layout.has_messages_as_json:
+            yield (
                 f"the messages of {self.topic} that have a group or extensions are JSON in "
                 f"{VALUE}, and the other columns are null in their rows; ({VALUE}->>'NAME') gives "
                 "one of their fields as text"
             )
-        return None
 
     def __repr__(self) -> str:
         return f"The topic {self.topic} as a table:\n{self.schema}"
@@ -253,8 +283,9 @@ class TopicTable:
             )
             is_struct = pa.types.is_struct(values.array.type)
             fields = children_of(values.array) if is_struct else {VALUE: values.array}
-            columns |= {self._names[name]: array for name, array in fields.items()}
+            columns |= {self.column_names[name]: array for name, array in fields.items()}
             columns[self._event_type], misfits = values.event_types, misfits | values.misfits
+        self.has_outgrown_sample |= any(each.needs_larger_sample for each in misfits.values())
         if misfits and not self._keeps_errors:
             row = min(misfits)
             error = SampleTooSmall if misfits[row].needs_larger_sample else UnreadableRecord
@@ -265,7 +296,13 @@ class TopicTable:
             columns["_headers"] = _headers(records.headers)
         if "_error" in names:
             columns |= _errors(records, misfits)
+        columns |= {name: converted(columns[name], x) for name, x in self._savable.items()}
         return pa.RecordBatch.from_arrays([columns[name] for name in names], schema=self.schema)
+
+
+def _json_as_text(kind: pa.DataType) -> pa.DataType:
+    """Return text in place of JSON, which polars cannot write inside a struct or list."""
+    return _AS_TEXT if bare(kind) == JSON_TEXT else kind
 
 
 def _column_names(fields: list[str], for_sql: bool) -> dict[str, str]:
@@ -339,7 +376,7 @@ def _given_type(schema: Any) -> pa.DataType:
 
 def _own_text_type(given: pa.DataType) -> pa.DataType:
     if isinstance(given, pa.JsonType):
-        return tagged(JSON_TEXT, TypeTag.AS_TEXT)
+        return _AS_TEXT
     return pa.string() if given in (pa.large_string(), pa.string_view()) else given
 
 

@@ -7,15 +7,25 @@ from __future__ import annotations
 
 import json
 import re
+from collections import Counter
 from collections.abc import Iterator
+from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any, Final
 
+import pyarrow as pa
 from duckdb import DuckDBPyConnection
 
 from partitions.tools.errors import Invalid
-from partitions.tools.tables.formats.arrow_types import Path, folded
-from partitions.tools.tables.formats.selection import Selection, selection_of
+from partitions.tools.tables.formats.arrow_types import (
+    Path,
+    TypeTag,
+    folded,
+    leaves,
+    literal,
+    tag_of,
+)
+from partitions.tools.tables.formats.selection import Selection, selected, selection_of
 
 Node = dict[str, Any]
 _EVERYTHING: Final[Path] = ()
@@ -36,17 +46,42 @@ class ColumnUsage:
     computed: Selection = None
     """The fields that the query uses in expressions, such as comparisons or sums. Fields that it
     only casts, or outputs unchanged, are not included."""
-    references: list[list[Path]] = field(default_factory=list)
-    """Has one list for each column name in the query, other than aliases that the query defines
-    itself. The list has the field paths that the name may mean: `a.b` may be a field of the column
-    `a`, or a column of the table `a`."""
+    paths: list[Path] = field(default_factory=list)
+    """Every field that a name in the query may mean: `a.b` may be a field of the column `a`, or a
+    column of the table `a`."""
+    unqualified: list[Path] = field(default_factory=list)
+    """The names that do not say which table they mean. If a table lacks such a field, DuckDB may
+    take the name for an alias or an outer query's column, without an error."""
+
+    def absent_from(self, outline: pa.StructType) -> list[Path]:
+        """Return the unqualified names for which a table with these columns has no field."""
+        return [path for path in self.unqualified if _type_at(outline, path) is None]
+
+    def needs_unknown_type(self, outline: pa.StructType) -> bool:
+        """Return whether the query needs the type of a field that was only null or `{}`.
+
+        Reading the remaining records may raise no error that reveals the wrong type: DuckDB may
+        skip a column of the type NULL, and a JSON column accepts any value.
+        """
+        kinds = [kind for _, kind in leaves(selected(outline, self.computed))]
+        kinds += [kind for path in self.paths if (kind := _type_at(outline, path)) is not None]
+        return any(pa.types.is_null(each) or tag_of(each) is TypeTag.EMPTY for each in kinds)
+
+
+def _type_at(kind: pa.DataType, path: Path) -> pa.DataType | None:
+    """Return the type at which `path` ends or leaves the structs; None if one lacks its field."""
+    if not path or not pa.types.is_struct(kind):
+        return kind
+    found = (_type_at(x.type, path[1:]) for x in kind if folded(x.name) == folded(path[0]))
+    return next(found, None)
 
 
 def usage_of(database: DuckDBPyConnection, text: str) -> ColumnUsage:
     """Return the tables and columns that a query uses. Raises Invalid for SHOW TABLES and the
     like."""
-    literal = text.replace("'", "''")
-    serializing = f"select json_serialize_sql('{literal}', skip_null := true, skip_empty := true)"
+    serializing = (
+        f"select json_serialize_sql({literal(text)}, skip_null := true, skip_empty := true)"
+    )
     nodes: list[Node] = []
 
     def collect(node: Node) -> Node:
@@ -55,10 +90,11 @@ def usage_of(database: DuckDBPyConnection, text: str) -> ColumnUsage:
 
     [(serialized,)] = database.sql(serializing).fetchall()
     tree = json.loads(serialized, object_hook=collect)
-    if tree["error"]:  # DuckDB gives no tree of a PIVOT.
-        words = re.findall(r"[\w.-]+", text)
-        return ColumnUsage(set(words))
-    return _Tree(tree["statements"][0]["node"], nodes).usage()
+    # A PIVOT has no tree, and another release of DuckDB may give it other keys.
+    with suppress(LookupError):
+        return _Tree(tree["statements"][0]["node"], nodes).usage()
+    words = re.findall(r"[\w.-]+", text)
+    return ColumnUsage(set(words), unqualified=[(each,) for each in words])
 
 
 class _Tree:
@@ -67,7 +103,7 @@ class _Tree:
         self._tables = self._all("BASE_TABLE")
         names = [each["table_name"] for each in self._tables]
         names += [x["alias"] for x in self._all(*_TABLES) if "alias" in x and "class" not in x]
-        self._table_names = set(map(folded, names))
+        self._table_names = Counter(map(folded, names))
         self._orders = [x["expression"] for x in nodes if "null_order" in x and "expression" in x]
         by_all = {id(each) for each in self._orders if _is_order_by_all(each)}
         self._stars = [each for each in self._all("STAR") if id(each) not in by_all]
@@ -86,15 +122,14 @@ class _Tree:
         passed = self._passed_on({folded(path[0]) for _, path, _ in named})
         computed = [each for node, _, some in named if id(node) not in passed for each in some]
         unnamed = [_EVERYTHING] if self._uses_unnamed_columns() else []
-        aliases = {folded(each["alias"]) for each in self._nodes if "alias" in each}
-        aliases -= self._table_names
         qualified = (each["qualified_name"]["path"] for each in self._tables)
         return ColumnUsage(
             {each["table_name"] for each in self._tables},
             {".".join(parts): parts[-1] for parts in qualified if len(parts) > 1},
             None if self._stars else selection_of(paths + unnamed),
             selection_of(computed + unnamed),
-            [meanings for _, path, meanings in named if folded(path[0]) not in aliases],
+            paths,
+            [some[-1] or path for _, path, some in named if not self._is_qualified(path)],
         )
 
     def _names(self) -> Iterator[tuple[Node, Path]]:
@@ -113,6 +148,9 @@ class _Tree:
         """
         ends = (n for n, name in enumerate(path, 1) if folded(name) in self._table_names)
         return [path, *(path[end:] for end in ends)]
+
+    def _is_qualified(self, path: Path) -> bool:
+        return len(path) > 1 and self._table_names[folded(path[0])] == 1
 
     def _uses_unnamed_columns(self) -> bool:
         """Return whether the query may compute with columns without naming them, for example

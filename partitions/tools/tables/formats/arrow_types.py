@@ -20,6 +20,7 @@ DIGITS_MAX: Final = 38
 """A decimal column has at most this many digits, which is the limit of DuckDB and polars."""
 DEPTH_MAX: Final = 24
 FIELDS_MAX: Final = 2000
+_LISTED_MAX: Final = 20
 
 Path = tuple[str, ...]
 """A path lists the names that lead to a nested field. Lists and maps add no name."""
@@ -107,13 +108,33 @@ def settled(kind: pa.DataType) -> pa.DataType:
 def _settled_leaf(kind: pa.DataType) -> pa.DataType:
     if tag_of(kind) is TypeTag.MEASURED:
         return pa.decimal128(DIGITS_MAX, bare(kind).scale)
-    is_json = bare(kind) == JSON_TEXT and tag_of(kind) is not TypeTag.AS_TEXT
-    return pa.json_() if is_json else bare(kind)
+    return pa.json_() if is_json(kind) else bare(kind)
+
+
+def is_json(kind: pa.DataType) -> bool:
+    """Return whether a field is JSON, unless the user has asked for JSON as text."""
+    return bare(kind) == JSON_TEXT and tag_of(kind) is not TypeTag.AS_TEXT
 
 
 def folded(name: str) -> str:
     """Return a name in lower case, as DuckDB compares it: only ASCII letters are changed."""
     return name.lower() if name.isascii() else name.encode(errors="replace").lower().decode()
+
+
+def literal(text: str) -> str:
+    """Quote a text as an SQL string literal."""
+    return "'" + text.replace("'", "''") + "'"
+
+
+def identifier(text: str) -> str:
+    """Quote a text as an SQL identifier."""
+    return '"' + text.replace('"', '""') + '"'
+
+
+def listed(paths: list[Path]) -> str:
+    """Return the names of fields for a message, or the first of them if there are many."""
+    more = f" and {len(paths) - _LISTED_MAX} more" if len(paths) > _LISTED_MAX else ""
+    return ", ".join(map(".".join, paths[:_LISTED_MAX])) + more
 
 
 def fields_of(struct: pa.StructType) -> dict[str, pa.DataType]:

@@ -23,12 +23,9 @@ from partitions.tools.tables.formats.arrow_types import (
     tagged,
     with_leaves,
 )
-from partitions.tools.tables.formats.conversion import converted, json_text, observed
-from partitions.tools.tables.formats.decoding import MISFITS, FieldCount
-from partitions.tools.tables.formats.merging import completed
+from partitions.tools.tables.formats.conversion import json_text
+from partitions.tools.tables.formats.decoding import MISFITS, BinaryDecoder, FieldCount
 from partitions.tools.tables.formats.resolution import Shape, VersionField
-from partitions.tools.tables.formats.selection import Selection, is_selected
-from partitions.tools.tables.formats.steps import SAME, ConversionStep
 
 COLUMNS_FROM: Final = 32
 """A batch of at least this many records is decoded by column. For fewer, one by one is faster."""
@@ -58,7 +55,7 @@ _TIMES: Final = {
 }
 
 
-class AvroDecoder:
+class AvroDecoder(BinaryDecoder):
     """Decodes the values of one Avro schema into Arrow arrays.
 
     A union becomes a struct with a field for each branch, unless it is just one type and null. A
@@ -69,35 +66,7 @@ class AvroDecoder:
         self._root = root
         self.shape = _Shapes().of(root, ())
 
-    def type_of(self, values: pa.BinaryArray, selection: Selection = None) -> pa.DataType:
-        """Decode the Avro `values`, and return an Arrow type that holds them.
-
-        All fields are examined, not only those in `selection` (the ones that the query uses),
-        because another schema version may rename a field to a selected name. If that fails, only
-        the selected fields are decoded.
-        """
-        declared = observed(pa.nulls(0, self.shape.type))
-        if not len(values):
-            return declared
-        try:
-            return observed(self._array(values, None))
-        except MISFITS:
-            if selection is None:
-                raise
-        names = frozenset(x for x in self.shape.by_name if is_selected(selection, x))
-        return completed(observed(self._array(values, names)), declared)
-
-    def decode(
-        self,
-        values: pa.BinaryArray,
-        wanted: pa.DataType,
-        selection: Selection = None,
-        step: ConversionStep = SAME,
-    ) -> pa.Array:
-        return converted(step.apply(self._array(values, step.inputs())), wanted, selection)
-
     def _array(self, values: pa.BinaryArray, names: frozenset[str] | None) -> pa.Array:
-        """Decode values into an array. With `names`, all other top-level fields are skipped."""
         root, kind, array = self._root, self.shape.type, None
         skipped: frozenset[str] = frozenset()
         if names is not None and root.kind == "record":

@@ -90,7 +90,15 @@ def converted(
     try:
         return _converted_leaves(array, wanted, path)
     except (pa.ArrowInvalid, pa.ArrowNotImplementedError) as error:
-        raise InvalidData(f"{location_of(path)} does not fit {final}: {error}") from None
+        cause = f"does not fit {final}: {error}"
+    is_text = kind == pa.string() and types.is_timestamp(final)
+    if is_text and times.are_times(array, None if final.tz else "UTC"):
+        has, cure = ("without", "timestamp") if final.tz else ("with", "timestamptz")
+        cause = (
+            f"is a time {has} a zone. Give it the type {cure} with --schema, as in "
+            f"'orders=made {cure}', or with schema= in Python; if only some are so, give it text"
+        )
+    raise InvalidData(f"{location_of(path)} {cause}")
 
 
 def _misfit(path: Path, kind: pa.DataType, final: pa.DataType) -> InvalidData:

@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+from abc import ABC, abstractmethod
 from typing import Final, Protocol
 
 import msgspec
 import pyarrow as pa
 
 from partitions.registry.formats import InvalidData
+from partitions.tools.tables.formats.conversion import converted, observed
+from partitions.tools.tables.formats.merging import completed
 from partitions.tools.tables.formats.resolution import Shape
-from partitions.tools.tables.formats.selection import Selection
+from partitions.tools.tables.formats.selection import Selection, is_selected
 from partitions.tools.tables.formats.steps import SAME, ConversionStep
 
 NESTED_FIELDS_MAX: Final = 50_000
@@ -46,6 +49,42 @@ class SchemaDecoder(Protocol):
         `step` converts this schema version's fields to those of the table. It is an error if a
         value has a field that is in `selection` (used by the query), but not in `wanted`.
         """
+
+
+class BinaryDecoder(ABC):
+    """The part of a `SchemaDecoder` that Avro and Protobuf have in common."""
+
+    shape: Shape
+
+    def type_of(self, values: pa.BinaryArray, selection: Selection = None) -> pa.DataType:
+        """Decode the `values`, and return an Arrow type that holds them.
+
+        All fields are examined, not only those in `selection` (the ones that the query uses),
+        because another schema version may rename a field to a selected name. If that fails, only
+        the selected fields are decoded.
+        """
+        if not len(values):
+            return observed(pa.nulls(0, self.shape.type))
+        try:
+            return observed(self._array(values, None))
+        except MISFITS:
+            if selection is None:
+                raise
+        names = frozenset(x for x in self.shape.by_name if is_selected(selection, x))
+        return completed(observed(self._array(values, names)), self.type_of(values[:0]))
+
+    def decode(
+        self,
+        values: pa.BinaryArray,
+        wanted: pa.DataType,
+        selection: Selection = None,
+        step: ConversionStep = SAME,
+    ) -> pa.Array:
+        return converted(step.apply(self._array(values, step.inputs())), wanted, selection)
+
+    @abstractmethod
+    def _array(self, values: pa.BinaryArray, names: frozenset[str] | None) -> pa.Array:
+        """Decode values into an array. With `names`, all other top-level fields are left out."""
 
 
 class FieldCount:

@@ -156,9 +156,10 @@ def _noted(names: list[str], selection: Selection) -> list[str]:
 def _of_times(texts: list[str], declared: pa.DataType) -> pa.DataType:
     """Return an Arrow timestamp type whose unit holds all the RFC 3339 timestamps in `texts`.
     Invalid texts are ignored here, and cause an error when their records are decoded."""
+    array = pa.array(texts, pa.string())
     with suppress(pa.ArrowInvalid):
-        return observed(times.parsed(pa.array(texts, pa.string()), declared.tz))
-    if len(texts) == 1:
+        return observed(times.parsed(array, declared.tz))
+    if len(texts) == 1 or times.are_times(array, None):
         return declared
     halves = texts[: len(texts) // 2], texts[len(texts) // 2 :]
     return merged(*(_of_times(each, declared) for each in halves))

@@ -40,12 +40,9 @@ from partitions.tools.tables.formats.arrow_types import (
     struct_of,
     with_leaves,
 )
-from partitions.tools.tables.formats.conversion import converted, json_text, observed
-from partitions.tools.tables.formats.decoding import MISFITS, FieldCount
-from partitions.tools.tables.formats.merging import completed
+from partitions.tools.tables.formats.conversion import json_text
+from partitions.tools.tables.formats.decoding import BinaryDecoder, FieldCount
 from partitions.tools.tables.formats.resolution import VARINT, Shape, VersionField
-from partitions.tools.tables.formats.selection import Selection, is_selected
-from partitions.tools.tables.formats.steps import SAME, ConversionStep
 
 Finish = Callable[[pa.Array], pa.Array]
 """A function that post-processes an Arrow array from the library ptars. ptars decodes with a
@@ -71,7 +68,7 @@ _SCALARS: Final = {
 }
 
 
-class ProtobufDecoder:
+class ProtobufDecoder(BinaryDecoder):
     """Decodes one Protobuf message type into Arrow arrays. A message nested in itself becomes JSON.
 
     Decoding leaves absent fields null, and enums as numbers. Defaults and enum names are filled in
@@ -84,32 +81,7 @@ class ProtobufDecoder:
         self._copy = lru_cache(maxsize=4)(partial(_PlainCopy, descriptor))
         self.shape = replace(self._copy(None).shape, names=(self._name,))
 
-    def type_of(self, values: pa.BinaryArray, selection: Selection = None) -> pa.DataType:
-        """Decode the Protobuf messages `values`, and return an Arrow type that holds them.
-
-        All fields are examined, not only those in `selection` (the ones that the query uses),
-        because another schema version may rename a field to a selected name. If that fails, only
-        the selected fields are decoded.
-        """
-        try:
-            return observed(self._array(values, None))
-        except MISFITS:
-            if selection is None:
-                raise
-        names = frozenset(x for x in self.shape.by_name if is_selected(selection, x))
-        return completed(observed(self._array(values, names)), self.type_of(values[:0]))
-
-    def decode(
-        self,
-        values: pa.BinaryArray,
-        wanted: pa.DataType,
-        selection: Selection = None,
-        step: ConversionStep = SAME,
-    ) -> pa.Array:
-        return converted(step.apply(self._array(values, step.inputs())), wanted, selection)
-
     def _array(self, values: pa.BinaryArray, names: frozenset[str] | None) -> pa.Array:
-        """Decode messages into an array. With `names`, all other top-level fields are left out."""
         try:
             batch = self._batch_class.FromString(_as_repeated_field(values))
             clean = batch.SerializeToString()

@@ -226,24 +226,28 @@ class KeepInteger(ConversionStep):
     """Marks a Protobuf integer field whose type is narrower in the newest schema version. A
     Protobuf reader would wrap values that do not fit, but the table keeps them as written.
 
-    The step changes nothing. It only exists so that `kept_integers` can find the field, and the
-    user can be warned.
+    The step changes nothing. It only exists so that the user can be warned.
     """
 
 
-def kept_integers(step: ConversionStep, path: Path = ()) -> Iterator[Path]:
-    """Yield the path of each Protobuf integer field that the conversion `step` leaves as written,
-    although the newest schema version has a narrower type for it."""
-    if isinstance(step, KeepInteger):
-        yield path
-    elif isinstance(step, ItemsStep):
-        yield from kept_integers(step.step, path)
+def nested_steps(step: ConversionStep, path: Path = ()) -> Iterator[tuple[Path, ConversionStep]]:
+    """Yield the innermost steps of a conversion, each with its field. A default is a `Fill`."""
+    if isinstance(step, ItemsStep):
+        yield from nested_steps(step.step, path)
     elif isinstance(step, Chain):
-        yield from kept_integers(step.first, path)
-        yield from kept_integers(step.second, path)
+        within = (*path, step.second.name) if isinstance(step.second, AsField) else path
+        yield from nested_steps(step.first, within)
+        yield from nested_steps(step.second, path)
     elif isinstance(step, Fields):
         for name, (_, inner) in step.sources.items():
-            yield from kept_integers(inner, (*path, name))
+            yield from nested_steps(inner, (*path, name))
+        yield from (((*path, name), Fill(each[0])) for name, each in step.defaults.items())
+    elif isinstance(step, Branches):
+        for label, some in step.sources.items():
+            for _, inner in some:
+                yield from nested_steps(inner, path if step.is_single else (*path, label))
+    else:
+        yield path, step
 
 
 @dataclass(frozen=True)

@@ -97,6 +97,15 @@ def parsed(texts: pa.StringArray, zone: str | None) -> pa.Array:
     return pc.replace_substring_regex(texts, r"(\.\d{6})\d+", r"\1").cast(micros).view(cut(micros))
 
 
+def are_times(texts: pa.StringArray, zone: str | None) -> bool:
+    """Return whether all texts are timestamps with an offset, or for None, all without one."""
+    try:
+        parsed(texts, zone)
+    except pa.ArrowInvalid:
+        return False
+    return True
+
+
 def require_microseconds(number: object, location: str) -> None:
     """Check a number in a field that the user has declared as SQL's `timestamp`, which does not say
     its unit. Raises InvalidData unless the number is 0, or its size only makes sense as

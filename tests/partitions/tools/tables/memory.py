@@ -54,7 +54,8 @@ class Topics:
     def _run(self, target, operation, *arguments):
         if isinstance(own := getattr(operation, "__self__", None), snapshot.TopicSnapshot):
             whole = {0: range(len(self._records[own._topic][1]))}
-            own.ranges = own._whole = own._without_late = whole
+            own._whole = whole
+            own.ranges = own._without_late = {0: whole[0][: own._options.end_offset]}
         return b"the topic's id"
 
     def _fetch(self, target, topic, ranges, on_poll, unused):

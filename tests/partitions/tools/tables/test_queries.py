@@ -104,7 +104,8 @@ def test_on_messy_json_an_answer_is_that_of_python_or_comes_with_its_cause(topic
 
 def test_mixed_values_are_json_with_a_warning_for_the_query_that_uses_them(topics):
     topics.put([{"zip": "0150", "p": {"x": 1, "y": 1}}, {"zip": 5003, "p": {"x": [1], "y": 2}}])
-    assert topics.table().schema.field("zip").type == pa.json_()
+    with pytest.warns(UserWarning, match="several types make JSON of zip, p.x in t"):
+        assert topics.table().schema.field("zip").type == pa.json_()
     found, told = topics.sql("select zip, typeof(zip), p from t")
     assert found == [["0150", "JSON", {"x": 1, "y": 1}], [5003, "JSON", {"x": [1], "y": 2}]]
     assert "zip, p.x in t" in told
@@ -257,9 +258,9 @@ def test_a_file_is_written_again(topics, tmp_path):
     assert (tmp_path / "x.csv").read_text().split() == ["n", "1.0", "0.5", "1.0"]
 
 
-def test_mistakes_and_damage_do_not_read_everything_again(topics):
+def test_a_mistake_is_named_and_damage_does_not_read_everything_again(topics):
     topics.put([{"city": "Oslo"}, b'{"city": "Os', {"city": "Oslo"}])
-    assert "retrying with" not in topics.refusal("select sum(city) from t", "--sample=2")
+    assert "sum(VARCHAR)" in topics.refusal("select sum(city) from t", "--sample=2")
     told = topics.refusal("select count(*) from t", "--sample=2")
     assert "offset 1" in told and "--sample" not in told
     assert '"city"' in topics.refusal("select citty from t")

@@ -436,8 +436,9 @@ def test_a_query_is_told_of_a_version_whose_fields_are_no_columns(topics, sample
     topics.put([framed(n, b"\0\x08\1") for n in (1, 2, 1)])
     assert "are JSON in _value" in topics.sql("select sum(x) from t", f"--sample={sample}")[1]
     assert topics.sql("select count(*) from t", f"--sample={sample}") == ([[3]], "")
-    with pytest.warns(UserWarning, match="are JSON in _value"):
+    with pytest.warns(UserWarning, match="are JSON in _value|make JSON of _value") as told:
         topics.table(sample=0)
+    assert len(told) == 2
 
 
 @pytest.mark.parametrize(
