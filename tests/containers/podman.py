@@ -133,12 +133,13 @@ class Podman:
             )
             self.run("podman", "import", archive, OWN_BASE)
 
-    def build(self, name: str, base: str) -> None:
-        """Build the Containerfile, and remove the layers of builds that are a week old."""
+    def build(self, name: str, base: str, source: Path = CHECKOUT) -> None:
+        """Build the source's Containerfile, and remove the layers of builds that are a week old."""
+        file = source / CONTAINERFILE.relative_to(CHECKOUT)
         self.run(
             *("podman", "build", "--format=docker", "--isolation=chroot", "--layers"),
-            *(f"--build-arg=BASE={base}", f"--tag={name}", f"--file={CONTAINERFILE}"),
-            *(f"--ignorefile={CONTAINERFILE}.dockerignore", CHECKOUT),
+            *(f"--build-arg=BASE={base}", f"--tag={name}", f"--file={file}"),
+            *(f"--ignorefile={file}.dockerignore", source),
             online=True,
             timeout_s=BUILD_S,
         )

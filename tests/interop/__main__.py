@@ -26,6 +26,7 @@ from metadata.settings.loading import environment_name
 from tests.interop import (
     administration,
     broker_batches,
+    chart,
     franz,
     image,
     installation,
@@ -198,10 +199,13 @@ def main() -> int:
     schemas = [r for r in registry.ROWS if given.only in r.name and is_installed(r.name, r.install)]
     if given.only.startswith(registry.PREFIX):  # these need neither Java nor a shared cluster
         return show_selection(table([Quorate], registry.run(schemas)), given.verbose)
-    for part in (tiered, image, monitoring):
+    for part in (tiered, image, monitoring, chart):
         if given.only.startswith(part.PREFIX.rstrip(":/ ")):
-            rows = part.run() if is_installed(part.PREFIX.rstrip(": "), part.install) else ()
-            return show_selection(table([Quorate], rows), given.verbose)
+            if not is_installed(part.PREFIX.rstrip(": "), part.install):
+                return 1
+            return show_selection(table([Quorate], part.run()), given.verbose)
+    if not given.only:
+        print(f"not run: {chart.PREFIX}{chart.OPTIONAL}")
     return compare(given, schemas)
 
 

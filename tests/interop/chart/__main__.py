@@ -1,0 +1,10 @@
+"""The child of `run`, inside the node's namespaces."""
+
+from __future__ import annotations
+
+import sys
+from pathlib import Path
+
+from tests.interop.chart.steps import main
+
+main(Path(sys.argv[1]))
