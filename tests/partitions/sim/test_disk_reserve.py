@@ -2,9 +2,13 @@
 
 from __future__ import annotations
 
+from contextlib import nullcontext
+
 import pytest
 
+from jepsen.simulated.swarm.commands import complaints
 from partitions.broker.operations import facts_of
+from partitions.client import ClientError, TopicPartition, offsets
 from partitions.ops.health import readiness
 from partitions.records import Record, build_batch
 from tests.partitions.kit import batch_of
@@ -133,3 +137,17 @@ def test_mutants_are_caught():
         "still full",
         test_a_compaction_gets_a_broker_out_of_a_full_disk,
     )
+
+
+@pytest.mark.parametrize(("free", "stops"), [(MINIMUM - 1000, False), (MINIMUM // 3, True)])
+def test_health_names_internal_topics_only_once_they_refuse_writes(free, stops):
+    factor = {"offsets.topic.replication.factor": "1", "offsets.topic.num.partitions": "1"}
+    cluster, client = with_partition(1, [1], SETTINGS | factor)
+    client.patience_us, committed = 2_000_000, {TopicPartition(TOPIC, 0): 0}
+    cluster.run(offsets.commit(client, "g", committed))
+    leave(cluster.brokers[1], free)
+    wait(cluster, 1.1)
+    with pytest.raises(ClientError) if stops else nullcontext():
+        cluster.run(offsets.commit(client, "g", committed))
+    said = str(cluster.run(complaints(cluster)))
+    assert TOPIC in said and ("__consumer_offsets" in said) == stops

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from metadata.quorum import position
-from partitions.client import NO_RETRY, TopicPartition, offsets
+from partitions.client import NO_RETRY, ClientError, TopicPartition, offsets
 from partitions.coordinators.groups.coordinator import GroupCoordinator
 from partitions.coordinators.groups.coordinators import GroupCoordinators
 from partitions.errors import KafkaError
@@ -148,5 +148,32 @@ def test_the_log_is_compacted_and_the_next_coordinator_knows_everything() -> Non
         hand_over(cluster, former)
         coordinator = await until_loaded_by_another(cluster, former)
         assert coordinator.offsets("g")["t", 0].offset == 299
+
+    cluster.run(work())
+
+
+def test_a_coordinator_that_has_not_heard_of_a_deletion_yet_returns_no_offset() -> None:
+    cluster = SimCluster(8, 3, voters=(1,), settings=ONE_PARTITION)
+    cluster.start()
+
+    async def work() -> None:
+        client, former = await begun(cluster)
+        behind = next(b for b in cluster.running() if b is not former and b.node != 1)
+        replica = cluster.replicas(CONSUMER_OFFSETS, 0)[former.node]
+        replica.group_handle.node.transfer(behind.replica)
+        replica.group_handle.mark_dirty()
+        await until_loaded_by_another(cluster, former)
+        assert await offsets.committed(client, "g")
+        metadata: Any = behind.broker.metadata
+        apply, metadata.committed = metadata.committed, lambda index, offset: None
+        admin = SimClient(cluster.network(), [1])
+        await admin.delete_topic("t")
+        await admin.create_topic("t", 1, 3)
+        client.patience_us = 3_000_000
+        with pytest.raises(ClientError, match="COORDINATOR_LOAD_IN_PROGRESS"):
+            await offsets.committed(client, "g")
+        metadata.committed = apply
+        await admin.create_topic("more", 1, 3)
+        assert not await offsets.committed(client, "g")
 
     cluster.run(work())
