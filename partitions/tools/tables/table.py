@@ -202,7 +202,7 @@ class TopicTable:
         is_guess = not self._for_sql and not self.is_sample_whole
         if is_guess and (paths := [path for path, kind in found.items() if pa.types.is_null(kind)]):
             yield (
-                f"the sample of {self.topic} has only nulls in {listed(paths)}, which DuckDB may "
+                f"the sample of {self.topic} has no value in {listed(paths)}, which DuckDB may "
                 f"filter without reading any record; {SAMPLE_ALL}"
             )
 

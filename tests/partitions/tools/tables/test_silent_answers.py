@@ -183,7 +183,7 @@ def test_a_query_that_the_sample_cannot_mislead_runs_once(topics, query):
 def test_a_filter_that_the_sampled_types_answer_is_checked(topics):
     topics.put([{"n": 1, "s": None}, {"n": 1.5, "s": "a"}, {"n": 1, "s": None}])
     assert topics.sql("select count(*) from t where n % 1 <> 0", "--sample=2")[0] == [[1]]
-    with pytest.warns(UserWarning, match="only nulls in s, .*sample=0"):
+    with pytest.warns(UserWarning, match="no value in s, .*sample=0"):
         topics.table(sample=2)
 
 
