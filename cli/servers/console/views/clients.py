@@ -34,6 +34,8 @@ async def of_topic(visit: Visit, topic: str) -> Data:
 
 async def _listed(visit: Visit, topic: str | None) -> Data:
     health = await visit.health()
+    if health.views and not health.is_quorate:
+        raise ViewRefused("Apache Kafka does not list its clients.", 501)
     # The brokers would only refuse, and fill the audit log.
     if health.views and AclOperation.DESCRIBE not in health.permissions:
         raise ViewRefused("To see clients, you need the permission DESCRIBE on the cluster.", 403)

@@ -28,6 +28,11 @@ async def test_clients_are_listed_as_text_although_a_broker_is_down(console):
     assert (await console.get("/topics/absent/clients")).status == 404
 
 
+async def test_apache_kafka_has_no_such_page(console, monkeypatch):
+    monkeypatch.setattr("partitions.tools.admin.health.is_quorate", lambda view: False)
+    assert (await console.get("/clients")).status == 501
+
+
 async def test_a_user_needs_the_cluster_and_sees_only_permitted_topics(secure):
     for name in ("shown", "secret"):
         await topics.create(secure.client, name, 1, 1)
