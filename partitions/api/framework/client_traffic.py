@@ -37,7 +37,7 @@ class ClientKey(NamedTuple):
     """A client, or a sum of clients. None stands for all values that were beyond the limits."""
 
     user: str | None
-    """Empty for a connection that has not authenticated on a listener that requires it."""
+    """Empty for a connection that has sent no request, or still has to authenticate."""
     client_id: str | None
     host: str | None
 

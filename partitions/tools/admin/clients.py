@@ -29,7 +29,7 @@ class ClientRow(TypedDict):
     """
 
     user: str | None
-    """Empty if the client has not authenticated on a listener that requires it."""
+    """Empty if the client has sent no request, or has not passed a required authentication."""
     client_id: str | None
     host: str | None
     software: str | None
