@@ -70,8 +70,7 @@ _NO_TOPICS = frozenset[str]()
 
 
 class MemberMemory:
-    """This counts the bytes of memory that the members of all groups use. A broker's coordinators
-    share one instance."""
+    """The bytes that the members of all groups use, shared by a broker's coordinators."""
 
     def __init__(self) -> None:
         self.limit = HELD_BYTES_MAX
@@ -79,9 +78,10 @@ class MemberMemory:
 
 
 class GroupCoordinator(PartitionCoordinator):
-    """This is the group coordinator for one partition of `__consumer_offsets`. It manages the
-    members and committed offsets of the groups whose ids hash to that partition. Those groups call
-    back into it through the interface `kinds.Host`."""
+    """Manages the members and offsets of the groups whose ids hash to one partition.
+
+    The groups call back into it through `kinds.Host`.
+    """
 
     def __init__(
         self,
@@ -97,33 +97,29 @@ class GroupCoordinator(PartitionCoordinator):
         self._committed = CommittedGroups()
         super().__init__(replica, reactor, records, self._committed.apply, later)
         self.knows_topics = False
-        """This becomes true once the coordinator has compared its loaded offsets with up-to-date
-        metadata, and has begun to delete those of topics that no longer exist (`know_topics`)."""
+        """Whether `know_topics` has compared the loaded offsets with current metadata, and begun to
+        delete those of deleted topics."""
         self._id_of = id_of
         self._assumed_ids: dict[str, bytes | None] = {}
         """The ids of the topics whose loaded offsets name none, as of `know_topics`."""
         self.reactor, self.settings, self.name_of = reactor, settings, name_of
         self.rebalance_log = RebalanceLog(reactor)
         self.groups: dict[str, CoordinatedGroup] = {}
-        """This maps each group id to the group's state in memory. A group that has only
-        committed offsets needs no entry. Single entries are added and removed only by the method
-        `changed`."""
+        """Live groups by id; one that has only offsets needs no entry. Only `changed` adds and
+        removes single entries."""
         self._unrecorded: set[str] = set()
-        """These are the ids of the classic groups that exist only in memory, without a record in
-        the log. They are tracked so that they count toward the limit GROUPS_MAX too. Other kinds of
-        groups always write a record."""
+        """Ids of classic groups without a record in the log, which count toward GROUPS_MAX too.
+        Other kinds always write a record."""
         self._restored: list[CoordinatedGroup] = []
         """The groups that were rebuilt from the log so far collect here. They are all added to
         `groups` when loading is complete."""
         self._is_being_filled = is_being_filled
         self._memory = memory
         self._held: dict[CoordinatedGroup, int] = {}
-        """This maps each group to the estimated memory of its members, in bytes, as currently
-        counted in the broker's total (`MemberMemory`)."""
+        """Each group's estimated bytes, as last counted in `MemberMemory`."""
         self._emptied: dict[str, None] = {}
-        """These are the ids of groups that have lost their last committed offset, because a client
-        deleted the offset or its topic. The groups still count as existing until the next periodic
-        `expire`, so that a DeleteGroups request for them succeeds."""
+        """Ids of groups whose last offset was deleted, by a client or with its topic. They exist
+        until the next `expire`, so that DeleteGroups succeeds for them."""
         self._timers = Deadlines[CoordinatedGroup](
             reactor, lambda group, us: group.tick(us), PAUSED_US
         )

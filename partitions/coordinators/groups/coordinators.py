@@ -37,8 +37,7 @@ SHARE_GROUP_EXISTS = "share_group_exists"
 
 
 class GroupCoordinators(Coordinators[GroupCoordinator]):
-    """This keeps a group coordinator for each partition of `__consumer_offsets` that the broker
-    leads."""
+    """A group coordinator for each partition of `__consumer_offsets` that the broker leads."""
 
     invalid_id = ErrorCode.INVALID_GROUP_ID
 
@@ -113,8 +112,7 @@ class GroupCoordinators(Coordinators[GroupCoordinator]):
 
 
 class ShareGroupExistence:
-    """This asks a group's coordinator whether a share group exists, and answers that call on this
-    broker.
+    """Both ends of the call that asks a group's coordinator whether a share group exists.
 
         share_group_exists  [group]  ->  error
 

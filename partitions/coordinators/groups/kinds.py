@@ -70,8 +70,7 @@ G = TypeVar("G", bound="CoordinatedGroup")
 
 
 class Host(Protocol):
-    """This is the interface through which a group calls its group coordinator, for example to write
-    records or to schedule timers."""
+    """What a group needs of its coordinator."""
 
     reactor: Reactor
     settings: Callable[[], CoordinatorSettings]
@@ -82,9 +81,10 @@ class Host(Protocol):
         """Return the group with this id if it is of the given kind, or else None."""
 
     def changed(self, group: CoordinatedGroup, retry_us: int | None = None) -> None:
-        """Tell the coordinator that `group` has changed. The coordinator registers it among its
-        live groups, or removes it if nothing is left of it (`group.gone`). It also schedules calls
-        of `group.tick` for the group's next timeout, and for the time `retry_us` if given."""
+        """Register a changed group as live, or remove it if it is `gone`.
+
+        Also schedule `group.tick` for the group's next timeout, and for `retry_us` if given.
+        """
 
     def submit(self, changes: list[StateChange], done: Done = ...) -> None:
         """Append records to `__consumer_offsets`, and call `done` later with the outcome."""
@@ -130,9 +130,11 @@ class Machine(Protocol):
 
 
 class CoordinatedGroup(ABC):
-    """This base class wraps the state machine of one group (classic, consumer, share or streams)
-    for the group coordinator. Its default methods refuse the classic protocol's requests, such as
-    JoinGroup; kinds of groups that serve them override these."""
+    """Connects the state machine of one group to its coordinator.
+
+    By default it refuses the classic protocol's requests, such as JoinGroup; kinds that serve them
+    override those methods.
+    """
 
     name: ClassVar[str]
     """Clients see this name as the group's type, for example in ListGroups."""
@@ -243,8 +245,7 @@ class CoordinatedGroup(ABC):
 
 
 class Classic(CoordinatedGroup):
-    """This connects the state machine of a classic group to the group coordinator. Members are
-    written to `__consumer_offsets` only once they have assignments."""
+    """A classic group. Its members are written to the log only once they have assignments."""
 
     name = "classic"
     machine: ClassicGroup
@@ -353,8 +354,7 @@ class Classic(CoordinatedGroup):
 
 
 class Assigned(CoordinatedGroup, Generic[R, A]):
-    """This connects a consumer, share or streams group, whose partitions the broker assigns, to the
-    group coordinator.
+    """A consumer, share or streams group, whose partitions the broker assigns.
 
     When the group is deleted, the coordinator forgets it at once, but this object keeps retrying
     the write of its tombstones until they are committed.
@@ -367,11 +367,9 @@ class Assigned(CoordinatedGroup, Generic[R, A]):
         self.machine = self.new_machine(group_id, host.settings())
         self.key = ConsumerKey(group_id, self.machine.layout.group)
         self._writes = 0
-        """This counts the group's appends to `__consumer_offsets` that are neither committed nor
-        refused yet."""
+        """The number of appends that are neither committed nor refused yet."""
         self._former: Classic | None = None
-        """This is the classic group with the same id that this group is replacing, or None. This
-        group's first write also deletes the classic group's record."""
+        """The classic group that this one replaces, whose record the first write deletes."""
 
     @abstractmethod
     def new_machine(self, group_id: str, settings: CoordinatorSettings) -> AssignedGroup[Any, R, A]:
@@ -510,8 +508,7 @@ class Assigned(CoordinatedGroup, Generic[R, A]):
 
 
 class ConsumerGroupKind(Assigned[MemberHeartbeat, HeartbeatAnswer]):
-    """This connects a KIP-848 consumer group to the group coordinator. During a migration it also
-    serves members that use the classic protocol."""
+    """A KIP-848 consumer group. During a migration it also serves classic members."""
 
     name = CONSUMER
     machine: ConsumerGroup

@@ -18,8 +18,7 @@ from partitions.errors import ErrorCode
 from raftlog.seams import Reactor
 
 Gone = Callable[[str, bytes], bool]
-"""This predicate takes a topic's name and id (empty if unknown), and returns whether the topic was
-deleted."""
+"""Whether the topic with this name and id (empty if unknown) was deleted."""
 APPEND_BYTES = 1024 * 1024
 """When many offsets are deleted, their tombstones are split into appends of about this many
 bytes."""
@@ -30,8 +29,7 @@ PAUSE_US = 10_000
 
 
 class OffsetDeletion:
-    """This deletes one set of committed offsets, append by append. If it fails, some of the offsets
-    may already be deleted."""
+    """Deletes one set of offsets, append by append. A failure may leave it partly done."""
 
     def __init__(
         self,
@@ -44,8 +42,8 @@ class OffsetDeletion:
         self._values_of = values_of
         self._appender = appender
         self._left: deque[tuple[OffsetKey, list[CommittedOffset]]] = deque()
-        """These offsets remain to be deleted. Each key is paired with its values when the
-        deletion began, so that an offset that a client has committed again since then is kept."""
+        """Offsets still to delete, each with its values when the deletion began, so that one that
+        was committed again is kept."""
         self._more: Iterator[list[OffsetKey]]
         self._done: Done
 

@@ -24,15 +24,14 @@ from partitions.coordinators.runtime.state import StateChange
 
 TopicPartition = tuple[str, int]
 NameAndId = tuple[str, bytes]
-"""This identifies the topic of a committed offset. The id is empty if the record has none."""
+"""The topic of a committed offset. The id is empty if the record has none."""
 EXPIRED_MAX = 10_000
 """One expiry check deletes at most this many offsets of a group, which limits the pending
 tombstones."""
 
 
 class OffsetCommitter(NamedTuple):
-    """This identifies the sender of an offset commit. A client outside the group has no member id,
-    and generation -1."""
+    """The sender of an offset commit. Outside the group it has no member id, and generation -1."""
 
     member_id: str = ""
     group_instance_id: str | None = None
@@ -40,38 +39,35 @@ class OffsetCommitter(NamedTuple):
 
 
 class CommittedGroup:
-    """This holds the committed records of one group: its offsets and its membership."""
+    """The committed records of one group: its offsets and its membership."""
 
     __slots__ = ("consumer", "members", "offsets")
 
     def __init__(self) -> None:
         self.offsets: dict[TopicPartition, CommittedOffset] = {}
         self.members: bytes | None = None
-        """This is the encoded record of a classic group (see `records.decode_group`), or None if
-        there is none."""
+        """The encoded record of a classic group (`records.decode_group`), if there is one."""
         self.consumer: dict[ConsumerKey, bytes] = {}
-        """These are the encoded records of a consumer, share or streams group, in the order of
-        their last write."""
+        """The encoded records of a consumer, share or streams group, in the order of their last
+        write."""
 
     @property
     def empty(self) -> bool:
-        """Return whether `__consumer_offsets` holds nothing for this group any more: neither
-        committed offsets nor records of its membership."""
+        """Whether the log holds neither offsets nor membership of this group."""
         return self.members is None and not (self.offsets or self.consumer)
 
 
 class CommittedGroups:
-    """This holds the committed records of all groups in one partition of `__consumer_offsets`."""
+    """The committed records of all groups in one partition of `__consumer_offsets`."""
 
     def __init__(self) -> None:
         self.groups: dict[str, CommittedGroup] = {}
         self.live_bytes = 0
         self._by_topic: dict[NameAndId, dict[str, int]] = {}
-        """For each topic, this counts the offsets that each group has committed in it."""
+        """How many offsets each group has committed in each topic."""
 
     def apply(self, change: StateChange) -> None:
-        """Update the groups' offsets or membership from one record of `__consumer_offsets`, which
-        was just committed or was read while loading the log."""
+        """Apply a record that was just committed, or read while loading the log."""
         key, value = change
         committed = self.groups.get(key.group)
         if committed is None:

@@ -27,8 +27,7 @@ REMEMBERED_MAX: Final = 500
 
 
 class RebalanceCause(Enum):
-    """These are the reasons for which a rebalance begins. The values are the texts for the broker's
-    log."""
+    """Why a rebalance begins. The values are the texts for the broker's log."""
 
     JOINED = "a member joined"
     JOINED_AGAIN = "the group's leader asked for it"
@@ -47,8 +46,7 @@ class RebalanceCause(Enum):
 
 
 class RebalancingClient(Protocol):
-    """This identifies the client that caused a rebalance, for the broker's log. Both the member
-    objects of classic groups and the subscriptions of other groups implement this interface."""
+    """The client that caused a rebalance: a classic member, or another member's subscription."""
 
     @property
     def client_id(self) -> str: ...
@@ -58,13 +56,13 @@ class RebalancingClient(Protocol):
 
 
 class Rebalance(NamedTuple):
-    """This has the cause of a rebalance, and the member that triggered it, if one did."""
+    """The cause of a rebalance, and the member that triggered it, if one did."""
 
     cause: RebalanceCause
     member: str = ""
     client: RebalancingClient | None = None
     client_reason: str = ""
-    """The client gave this reason in its JoinGroup or LeaveGroup request (KIP-800)."""
+    """The reason in the client's JoinGroup or LeaveGroup request (KIP-800)."""
 
 
 class PastRebalance(NamedTuple):
@@ -79,8 +77,10 @@ class PastRebalance(NamedTuple):
 
 
 class RebalanceLog:
-    """This logs one coordinator's rebalances, with a rate limit so that an unstable group cannot
-    flood the log. It also counts them all, for `quorate group describe`."""
+    """Logs one coordinator's rebalances, and counts them for `quorate group describe`.
+
+    The lines are rate-limited, so that an unstable group cannot flood the log.
+    """
 
     def __init__(self, reactor: Reactor) -> None:
         self._reactor = reactor

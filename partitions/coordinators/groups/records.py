@@ -26,8 +26,7 @@ OFFSET_KEYS, GROUP_KEY = (0, 1), 2
 offset, and 2 for a classic group's metadata."""
 _OFFSET_KEY_WRITTEN, _OFFSET_WRITTEN, _GROUP_WRITTEN = 1, 4, 3
 _WITH_EXPIRY = 1
-"""This version of Kafka's OffsetCommitValue is the only one with an expiry time. It has no field
-for the leader epoch."""
+"""The only version of OffsetCommitValue with an expiry time. It has no leader epoch."""
 _WITH_EXPIRY_BYTES = 28
 """The value of a committed offset's record has this size if it includes an expiry time, not
 counting the client's metadata string."""
@@ -36,8 +35,8 @@ _OFFSET_KIND, _GROUP_KIND = _OFFSET_KEY_WRITTEN.to_bytes(2), GROUP_KEY.to_bytes(
 _KEYS_WRITTEN = {_OFFSET_KIND: 2, _GROUP_KIND: 1} | {
     kind.to_bytes(2): 2 if kind in KINDS_WITH_NAME else 1 for kind in KeyKind
 }
-"""This maps each record type that this release writes (a key's first two bytes) to the number of
-length-prefixed strings in such a key. `is_as_written` checks the form of keys with it."""
+"""The number of strings in each type of key that this release writes, by the key's first two bytes;
+for `is_as_written`."""
 RECORD_OVERHEAD_BYTES = 92
 """A record of `__consumer_offsets` takes at most this many bytes in a batch, not counting its
 strings (such as the group id) and the list of a group's members."""
@@ -46,8 +45,7 @@ _NO_TOPIC_ID = bytes(16)
 _INT16, _INT32 = Struct(">h"), Struct(">i")
 _OFFSET_HEAD, _OFFSET_TAIL = Struct(">hqiB"), Struct(">q3s16s")
 _TOPIC_ID_HEAD = bytes([1, 0, 16])
-"""These bytes precede the topic id in an offset's value: one tagged field, with tag 0 and size
-16."""
+"""What precedes the topic id in an offset's value: one tagged field, with tag 0 and size 16."""
 _new = tuple.__new__
 """`tuple.__new__` creates a NamedTuple in half the time that the class's own constructor takes."""
 
@@ -71,7 +69,7 @@ class CommittedOffset(NamedTuple):
 
     offset: int
     leader_epoch: int
-    """This is the leader epoch of the last consumed record, or -1 if it is unknown."""
+    """The leader epoch of the last consumed record, or -1 if unknown."""
     metadata: str
     """The client may store any string with its offset."""
     commit_ms: int
@@ -80,27 +78,25 @@ class CommittedOffset(NamedTuple):
     """Old clients can choose the wall-clock time at which the offset expires. With -1, the broker's
     retention applies."""
     topic_id: bytes = b""
-    """This is the id of the offset's topic, or empty if it is unknown; then only the name
-    identifies the topic. If `expire_ms` is set, the record has no field for it. It is then stored
-    in trailing bytes, which earlier releases ignore, unless `history_epoch` needs them."""
+    """Empty if unknown; then only the name identifies the topic. A record with `expire_ms` has no
+    field for it, so it goes into trailing bytes, which earlier releases ignore, unless
+    `history_epoch` needs them."""
     history_epoch: int = 0
-    """This shows whether the offset was committed before or after a forced recovery or a restore
-    truncated the partition's log (see the module `rewinds`).
+    """The partition's leader epoch at the commit, which tells whether a rewind (`rewinds`) came
+    before or after it.
 
-    It is the partition's leader epoch at the time of the commit. It is 0 if the client sent a
-    leader epoch itself, or if the log had never been truncated in that way. It is stored in a
-    tagged field that Kafka does not have, or in trailing bytes if `expire_ms` is set. Kafka's tools
-    and earlier releases ignore both.
+    It is 0 if the client sent a leader epoch itself, or if the log had never been rewound. It is
+    stored in a tagged field that Kafka does not have, or in trailing bytes if `expire_ms` is set.
+    Kafka's tools and earlier releases ignore both.
     """
 
 
 class GroupValue(NamedTuple):
-    """This is the decoded record of a classic group: its members, and when its state last
-    changed."""
+    """The decoded record of a classic group."""
 
     snapshot: GroupSnapshot
     since_ms: int
-    """The group's state last changed at this wall-clock time, or -1 if that is unknown."""
+    """The wall-clock time of the group's last change of state, or -1 if unknown."""
 
 
 Key = OffsetKey | GroupKey | ConsumerKey

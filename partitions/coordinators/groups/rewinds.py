@@ -37,9 +37,8 @@ from raftlog.types import ReplicaId
 OPERATION: Final = "partition_histories"
 ASK_US: Final = 1_000_000
 PATIENCE_US: Final = 30_000_000
-"""This is how long a group's offset fetches wait for the leader of a partition whose log a forced
-recovery or a restore has truncated. Only that leader knows how the committed offsets must be
-corrected.
+"""How long offset fetches wait for a rewound partition's leader, which alone knows how to correct
+them.
 
 While it cannot be reached, clients are told to retry. After this time they get the uncorrected
 offset, so that one offline partition does not block a group forever.
@@ -51,9 +50,7 @@ _ANSWER: Final = Items(HISTORIES, CALL_PARTITIONS)
 
 
 class Rewinds:
-    """This lowers groups' committed offsets that point past the offset to which a forced recovery
-    or a restore from backup has truncated (rewound) a partition's log. It gets those truncation
-    points from the partitions' leaders, and caches them for one broker.
+    """Lowers committed offsets that point past a rewind; caches what leaders say about rewinds.
 
     In its methods, `group` is the id of a partition's Raft group, and not a consumer group.
     """
@@ -68,8 +65,7 @@ class Rewinds:
         term_of: Callable[[int], int],
         replica: Callable[[bytes, int], Replica | None],
     ) -> None:
-        """`term_of` takes the id of a partition's Raft group, and returns the partition's last
-        known leader epoch, or 0 if this broker has heard of no leader."""
+        """`term_of` returns a Raft group's last known leader epoch, or 0 if none is known."""
         self._reactor = reactor
         self._rpc = rpc
         self._image = image
@@ -77,12 +73,10 @@ class Rewinds:
         self._term_of = term_of
         self._replica = replica
         self._told: dict[int, tuple[int, tuple[LogHistory, ...]]] = {}
-        """This caches where each partition's log was truncated by forced recoveries or restores, as
-        reported by its leader. It maps the partition's Raft group id to (the leader epoch at the
-        time of the query, the reported epochs and offsets)."""
+        """By Raft group: the leader epoch at the time of the query, and the histories that the
+        leader reported."""
         self._missed_us: dict[int, int] = {}
-        """This maps a partition's Raft group id to the time since which this broker has tried in
-        vain to learn from its leader where a forced recovery or a restore has truncated its log."""
+        """By Raft group: since when this broker has asked in vain for its histories."""
         rpc.serve(OPERATION, _PLACES, self._serve)
 
     def group_of(self, topic: str | bytes, partition: int) -> int:

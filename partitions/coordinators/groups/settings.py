@@ -20,8 +20,7 @@ def _no_own_times(group_id: str) -> GroupTimeouts | None:
 
 
 class Sharing(NamedTuple):
-    """These are one streams group's own values for the number of standby replicas and the initial
-    rebalance delay, which override the broker's settings."""
+    """The settings of a streams group's assignment that the group may override."""
 
     standby_replicas: int
     initial_rebalance_delay_ms: int
@@ -33,8 +32,7 @@ def _no_own_sharing(group_id: str) -> Sharing | None:
 
 @dataclass(frozen=True, slots=True)
 class ConsumerGroupSettings:
-    """These are the broker's settings for KIP-848 consumer groups. Share and streams groups use the
-    same fields."""
+    """The broker's settings for KIP-848 consumer groups; share and streams groups reuse them."""
 
     session_timeout_ms: int = 45_000
     """group.consumer.session.timeout.ms: a member that is silent for so long is removed."""
@@ -52,8 +50,8 @@ class ConsumerGroupSettings:
     """group.consumer.migration.policy: a consumer group becomes a classic group when only classic
     members remain."""
     own_times: Callable[[str], GroupTimeouts | None] = _no_own_times
-    """This returns a group's own consumer.session.timeout.ms and consumer.heartbeat.interval.ms, or
-    None if it overrides no setting."""
+    """Returns a group's own consumer.session.timeout.ms and consumer.heartbeat.interval.ms, or None
+    if it overrides no setting."""
 
     def times(self, group_id: str) -> GroupTimeouts:
         """Return the session timeout and heartbeat interval for a group: its own, or else the
@@ -64,7 +62,7 @@ class ConsumerGroupSettings:
 
 @dataclass(frozen=True, slots=True)
 class StreamsGroupSettings(ConsumerGroupSettings):
-    """These are the broker's settings for streams groups (KIP-1071)."""
+    """The broker's settings for streams groups (KIP-1071)."""
 
     assignors: tuple[str, ...] = ("sticky",)
     standby_replicas: int = 0
@@ -73,20 +71,18 @@ class StreamsGroupSettings(ConsumerGroupSettings):
     """group.streams.initial.rebalance.delay.ms: how long an empty group waits for more members
     after the first."""
     own_sharing: Callable[[str], Sharing | None] = _no_own_sharing
-    """This returns a group's own streams.num.standby.replicas and
-    streams.initial.rebalance.delay.ms, or None if it overrides no setting."""
+    """Returns a group's own streams.num.standby.replicas and streams.initial.rebalance.delay.ms, or
+    None if it overrides no setting."""
 
     def sharing(self, group_id: str) -> Sharing:
-        """Return the number of standby replicas per task and the initial rebalance delay for a
-        streams group. The group's own settings override the broker's."""
+        """Return the group's own values, or else the broker's."""
         own = self.own_sharing(group_id)
         return own or Sharing(self.standby_replicas, self.initial_rebalance_delay_ms)
 
 
 @dataclass(frozen=True, slots=True)
 class ClassicGroupSettings:
-    """These are the broker's settings for classic groups. An invalid value raises ValueError with
-    the setting's name."""
+    """The broker's settings for classic groups. An invalid one raises ValueError with its name."""
 
     min_session_timeout_ms: int = 6_000
     """group.min.session.timeout.ms: a JoinGroup with a shorter session timeout gets
@@ -129,7 +125,7 @@ def _at_least(name: str, value: int, least: int) -> None:
 
 
 class CoordinatorSettings(NamedTuple):
-    """This bundles the broker's settings for all kinds of groups."""
+    """The broker's settings for all kinds of groups."""
 
     groups: ClassicGroupSettings = ClassicGroupSettings()
     retention_ms: int = 7 * 24 * 3600 * 1000

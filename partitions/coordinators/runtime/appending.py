@@ -27,8 +27,7 @@ COORDINATOR_LOAD_IN_PROGRESS, and are retried."""
 
 
 class _Submission:
-    """This tracks the records that one request appends to a coordinator's log, which may be spread
-    over several batches."""
+    """The records that one request appends, possibly in several batches."""
 
     __slots__ = ("batches", "changes", "done", "end", "error", "producer", "size")
 
@@ -46,8 +45,8 @@ class _Submission:
         self.size = size
         self.done = done
         self.batches = 0
-        """This counts the batches with this request's changes that are neither committed nor
-        refused yet. The request is answered when the count reaches 0."""
+        """How many of its batches are neither committed nor refused. At 0 the request is
+        answered."""
         self.error = ErrorCode.NONE
 
 
@@ -73,8 +72,7 @@ class _Batch:
 
 
 class Appender:
-    """This writes a coordinator's records to one partition of an internal topic, for one leader
-    epoch."""
+    """Writes a coordinator's records to its partition, for one leader epoch."""
 
     def __init__(
         self,
@@ -96,8 +94,7 @@ class Appender:
         self._open: deque[_Batch] = deque()
         self._closed = False
         self._pending: dict[str, Counter[Key]] = {}
-        """This counts the uncommitted changes of each key, grouped by the key's owner (a group id
-        or a transactional id)."""
+        """The number of uncommitted changes of each key, by its group id or transactional id."""
         self.waiting_bytes = 0
 
     def submit(

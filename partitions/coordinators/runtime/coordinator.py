@@ -21,7 +21,7 @@ log = structlog.get_logger()
 
 
 class CoordinatorState(Enum):
-    """These are the stages of a coordinator's life. It serves requests only while it is ACTIVE."""
+    """A coordinator serves requests only while it is ACTIVE."""
 
     LOADING = "loading"
     ACTIVE = "active"
@@ -31,12 +31,13 @@ class CoordinatorState(Enum):
 
 
 class LeaderConfirmation:
-    """This confirms with a majority of replicas that the broker still leads a partition. All
-    callers in one iteration of the event loop share one round trip."""
+    """Confirms with a majority that the broker still leads a partition.
+
+    All callers in one iteration of the event loop share one round trip.
+    """
 
     def __init__(self, replica: Replica, reactor: Reactor, active: Callable[[], bool]) -> None:
-        """`active` returns whether the coordinator that uses this object has loaded its log and is
-        not closed."""
+        """`active` returns whether the coordinator has loaded its log and is not closed."""
         self._replica = replica
         self._reactor = reactor
         self._active = active
@@ -64,8 +65,7 @@ class LeaderConfirmation:
 
 
 class PartitionCoordinator:
-    """This is the base of a coordinator for one partition of an internal topic. It is created when
-    the replica's leadership is confirmed, and closed when that is lost.
+    """A coordinator that lives from the confirmation of a replica's leadership until its loss.
 
     Subclasses implement `_restore`, `_activate`, `_drop` and `expire`, and call `_start`.
     """
@@ -85,7 +85,7 @@ class PartitionCoordinator:
         self.epoch = replica.leader_epoch
         self.state = CoordinatorState.LOADING
         self.on_loaded: Callable[[], None] = lambda: None
-        """This callback runs when the coordinator has loaded its log and become active."""
+        """Called when the coordinator has loaded its log and become active."""
         self._replica = replica
         self._reactor = reactor
         self._later = later
@@ -94,9 +94,8 @@ class PartitionCoordinator:
         self.confirm = LeaderConfirmation(
             replica, reactor, lambda: self.state is CoordinatorState.ACTIVE
         ).ask
-        """This function checks with a majority of replicas that the broker still leads the
-        coordinator's partition, and calls back with the result. Call it before returning committed
-        state to a client, so that a deposed leader serves no stale data."""
+        """Call this before returning committed state to a client, so that a deposed leader serves
+        no stale data."""
         self._loader = Loader(
             replica,
             later,

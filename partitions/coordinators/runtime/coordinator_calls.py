@@ -18,7 +18,7 @@ _ERROR = OneOf(ErrorCode)
 
 
 class CoordinatorCalls:
-    """This routes calls between brokers to the coordinators of one internal topic."""
+    """Routes calls between brokers to the coordinators of one internal topic."""
 
     def __init__(
         self,
@@ -27,8 +27,7 @@ class CoordinatorCalls:
         coordinators: Coordinators[Any],
         answer: CborSchema = _ERROR,
     ) -> None:
-        """`answer` is the schema of the coordinators' responses. By default they are a bare error
-        code."""
+        """`answer` is the schema of the responses; by default a bare error code."""
         self._rpc = rpc
         self._leaders = leaders
         self._coordinators = coordinators

@@ -20,23 +20,22 @@ from raftlog.time_slices import TimeSlices
 
 C = TypeVar("C", bound=PartitionCoordinator)
 CatchUp = Callable[[Callable[[bool], None]], None]
-"""This function calls back with True once the broker's metadata is at least as new as any broker's
-was at the time of the call, or with False if that cannot be ensured."""
+"""Calls back with True once the broker's metadata is as new as any broker's was at the call, or
+with False if that cannot be ensured."""
 ID_BYTES_MAX = 4096
 """A group id or transactional id may have this many bytes, which stays well below the 32 KiB that
 the log's records allow."""
 
 
 class Leaders(Protocol):
-    """This tells which broker leads each partition, as far as this broker knows."""
+    """Which broker leads each partition, as far as this broker knows."""
 
     def leader(self, group: int) -> Leader | None:
         """Return the newest known leader of a partition's Raft group, or None if none is known."""
 
     @property
     def leader_changes(self) -> ReplicaWatchers:
-        """Return the registry of callbacks that are called whenever this broker learns of a new
-        leader for any partition."""
+        """The watchers that are called whenever this broker learns of a new leader."""
 
 
 @only_reads
@@ -51,8 +50,7 @@ def partition_for(name: str, count: int) -> int:
 
 
 class Coordinators(Generic[C]):
-    """This keeps one coordinator for each partition of the internal topic `topic` that this broker
-    leads."""
+    """A coordinator for each partition of the internal `topic` that this broker leads."""
 
     invalid_id = ErrorCode.INVALID_REQUEST
     """Clients get this error for a group id or transactional id that is too long."""

@@ -44,8 +44,7 @@ Batches = list[tuple[BatchHeader, memoryview]]
 
 
 class LatestValues:
-    """This collects the last value of every key in a log, without decoding the values. It keeps the
-    records of open transactions apart."""
+    """The last value of every key in a log, undecoded. Open transactions are kept apart."""
 
     def __init__(self, schema: RecordCodec) -> None:
         self._schema = schema
@@ -115,8 +114,7 @@ class LatestValues:
 
 
 class Loader:
-    """This reads one partition of an internal topic into a new coordinator's memory. It then calls
-    the callback `done`, or `failed` if the log cannot be read, unless it was cancelled."""
+    """Reads a partition into a new coordinator, then calls `done` or `failed` unless cancelled."""
 
     def __init__(
         self,

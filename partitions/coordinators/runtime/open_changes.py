@@ -21,7 +21,7 @@ from raftlog.only_reads import only_reads
 
 
 class Producer(NamedTuple):
-    """This is the producer id and epoch with which a transaction is written."""
+    """The producer id and epoch with which a transaction is written."""
 
     id: int
     epoch: int
@@ -31,8 +31,7 @@ NO_PRODUCER = Producer(-1, -1)
 
 
 class OpenChanges:
-    """This holds the records that open transactions have written to one partition of an internal
-    topic, such as offset commits. They take effect only when their transaction commits."""
+    """The records of open transactions in one partition, which take effect only at their commit."""
 
     def __init__(
         self, apply: Callable[[StateChange], None], size_of: Callable[[StateChange], int]
@@ -42,12 +41,9 @@ class OpenChanges:
         self._apply = apply
         self._size_of = size_of
         self._changes: dict[int, dict[Key, tuple[int, Any]]] = {}
-        """This holds the changes of open transactions, as {producer id: {record key: (sequence
-        number, value)}}. The sequence numbers give the order in which the changes were written to
-        the log."""
+        """{producer id: {key: (sequence number, value)}}; the numbers give the order in the log."""
         self._writers: dict[Key, dict[int, None]] = {}
-        """This maps each record key to the ids of the producers whose open transactions have
-        written it, in the order of those writes."""
+        """The ids of the producers whose open transactions have written each key, in log order."""
         self._keys: dict[Any, dict[Key, None]] = {}
         """The keys of `_writers`, grouped by their owner, such as a group id."""
         self._written = 0

@@ -16,21 +16,18 @@ transactional id."""
 
 
 class StateChange(NamedTuple):
-    """This is one decoded record of a coordinator's log: `key` gets `value`, or is deleted if that
-    is None."""
+    """A decoded record of a coordinator's log. A value of None deletes the key."""
 
     key: Key
     value: Any
 
 
 class BadRecord(Exception):
-    """This error means that a record in a coordinator's log is malformed, or in a format that this
-    release does not know. The message says which part of the record is the problem."""
+    """A record is malformed, or in a format unknown to this release; the message names the part."""
 
 
 class RecordCodec(Protocol):
-    """This is the interface for encoding and decoding the records of one internal topic. It is
-    implemented by Python modules with these functions, not by classes."""
+    """The codec of one internal topic's records, implemented by a module rather than a class."""
 
     def encode_key(self, key: Key, /) -> bytes:
         """Serialize a record's key in its canonical form."""

@@ -38,8 +38,7 @@ _ARGUMENTS = tuple_of(
 
 
 class TransactionAdmission:
-    """This lets a broker's partitions check a producer with its transaction coordinator, and serves
-    that call for the coordinators on this broker."""
+    """Both ends of the call that checks a producer with its transaction coordinator."""
 
     def __init__(
         self,

@@ -52,36 +52,31 @@ loop, when it loads them, resumes their transactions, or checks them for expiry.
 
 
 class TransactionSettings(NamedTuple):
-    """These are the broker's settings for the transaction coordinator."""
-
     expiration_ms: int = 7 * 24 * 3600 * 1000
     """transactional.id.expiration.ms: an id without an open transaction is deleted when it was not
     used for this long."""
 
 
 Allocate = Callable[[Callable[[ErrorCode, int], None]], None]
-"""This function allocates a new producer id, and calls back with it or with an error."""
+"""Allocates a producer id, and calls back with it or with an error."""
 Unheard = Callable[[Iterable[int], int], Collection[int]]
-"""This function takes Raft group ids and the current time, and returns the groups in which this
-broker may have missed the election of a newer leader. `Partitions.unheard` implements it."""
+"""Given Raft group ids and the time, returns those in which this broker may have missed an election
+(`Partitions.unheard`)."""
 OnProducer = Callable[[ErrorCode, Producer], None]
-"""This callback is called once, with an error or with the producer id and epoch to use from now
-on."""
+"""Called once, with an error or with the producer id and epoch to use from now on."""
 
 
 class CommittedTransactions:
-    """This holds the committed state of every transactional id in one partition of
-    `__transaction_state`."""
+    """The committed state of every transactional id in one partition of `__transaction_state`."""
 
     def __init__(self) -> None:
         self.by_id: dict[str, Transaction] = {}
         self.by_status = [0] * len(TransactionStatus)
-        """This counts the transactional ids in each status, indexed by the status's number."""
+        """The number of ids in each status, indexed by the status."""
         self.live_bytes = 0
 
     def apply(self, change: StateChange) -> None:
-        """Update a transactional id's state from one record of `__transaction_state`, which was
-        just committed or was read while loading the log."""
+        """Apply a record that was just committed, or read while loading the log."""
         key, value = change
         before = self.by_id.pop(key.transactional_id, None)
         if before is not None:
@@ -94,8 +89,10 @@ class CommittedTransactions:
 
 
 class TransactionCoordinator(PartitionCoordinator):
-    """This coordinates the transactional ids of one partition of `__transaction_state`. The
-    requests for an id run one at a time, in the order of arrival (`request_queues`)."""
+    """Coordinates the transactional ids of one partition of `__transaction_state`.
+
+    The requests for an id run one at a time, in the order of arrival (`request_queues`).
+    """
 
     def __init__(
         self,
@@ -108,8 +105,7 @@ class TransactionCoordinator(PartitionCoordinator):
         timed_out: Callable[[], None],
         unheard: Unheard,
     ) -> None:
-        """`timed_out` is called for every transaction that the coordinator aborts because of its
-        timeout."""
+        """`timed_out` is called for every transaction that is aborted for its timeout."""
         self._committed = CommittedTransactions()
         super().__init__(replica, reactor, records, self._committed.apply, later)
         self._settings = settings
@@ -120,21 +116,17 @@ class TransactionCoordinator(PartitionCoordinator):
         self._queues = RequestQueues(reactor)
         self._timers = Deadlines[str](reactor, self._look, PAUSED_US)
         self._adds: dict[tuple[str, Producer], list[tuple[frozenset[TopicPartition], Done]]] = {}
-        """These `add_partitions` calls wait until earlier requests for their transactional id have
-        finished. They are keyed by (transactional id, producer), and all calls in one list are
-        combined into one record."""
+        """`add_partitions` calls that wait behind earlier requests, by (transactional id,
+        producer). The calls of one list become one record."""
         self._finished: dict[str, Transaction] = {}
-        """These transactions have all their markers, but their Complete record is not committed
-        yet."""
+        """Transactions that have all their markers, but whose Complete record is not committed."""
         self._awaiting_markers: dict[str, list[Done]] = {}
         """The callbacks of `after_commit_markers`, by transactional id."""
         self._unfinished: list[tuple[str, Transaction]] = []
-        """These loaded transactions are still open or still need markers. They are resumed when the
-        coordinator becomes active."""
+        """Loaded transactions that are open or need markers, to be resumed on activation."""
         self._rewound_at = last_rewind(replica.histories)
         self._outdated: set[str] = set()
-        """These transactional ids were last written before a forced recovery or a restore from
-        backup truncated this coordinator's log.
+        """Ids last written before a forced recovery or a restore truncated this coordinator's log.
 
         The lost records may have raised their producer epochs. Data partitions that have seen those
         higher epochs would refuse new batches, or take them for duplicates. So these ids get new

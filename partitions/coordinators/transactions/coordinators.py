@@ -24,20 +24,18 @@ from raftlog.seams import Reactor
 
 
 class TransactionStatistics(NamedTuple):
-    """These are the metrics of the transactions that this broker coordinates."""
+    """The metrics of the transactions that this broker coordinates."""
 
     by_status: dict[TransactionStatus, int]
-    """This counts the transactional ids in each status."""
+    """The number of transactional ids in each status."""
     timed_out: int
-    """This counts the transactions that were aborted because of their timeout since the broker
-    started."""
+    """Transactions aborted for their timeout since the broker started."""
     markers_missing: int
-    """This counts the commit and abort markers that decided transactions still have to write."""
+    """Markers that decided transactions still have to write."""
 
 
 class TransactionCoordinators(Coordinators[TransactionCoordinator]):
-    """This keeps a transaction coordinator for each partition of `__transaction_state` that the
-    broker leads."""
+    """A coordinator for each partition of `__transaction_state` that the broker leads."""
 
     def __init__(
         self,

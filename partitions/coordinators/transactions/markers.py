@@ -59,12 +59,12 @@ transaction has already ended there."""
 
 
 Part = tuple["_Task", list[TopicPartition]]
-"""This is one entry of a request to a broker: a transaction that is being ended, and the partitions
-led by that broker that still need its commit or abort marker."""
+"""An entry of a request to a broker: a transaction, and the partitions there that need its
+marker."""
 
 
 class _Task:
-    """This tracks one transaction's marker, and the partitions that do not have it yet."""
+    """One transaction's marker, and the partitions that do not have it yet."""
 
     __slots__ = ("_done", "asked", "end", "is_wanted", "missing")
 
@@ -92,8 +92,7 @@ class _Task:
 
 
 class MarkerSender:
-    """This sends the transaction markers of all coordinators on a broker, and retries until they
-    are written."""
+    """Sends the markers of all coordinators on a broker, and retries until they are written."""
 
     def __init__(
         self,
@@ -109,11 +108,10 @@ class MarkerSender:
         self._catch_up = catch_up
         self._leaders = leaders
         self._tasks: dict[_Task, None] = {}
-        """These transactions still have markers to write."""
+        """Transactions that still have markers to write."""
         self._fresh: list[_Task] = []
         self._failed: dict[int, _Task] = {}
-        """These transactions have markers that could not be written, and wait for the next retry.
-        They are keyed by Python's `id()` of the object."""
+        """Tasks that wait for the next retry, by their `id()`."""
         self._is_following = False
         self._timer: Timer | None = None
         self._unwatch: Callable[[], None] = lambda: None
@@ -266,7 +264,7 @@ def _requests(parts: list[Part]) -> Iterator[list[Part]]:
 
 
 class MarkerWriter:
-    """This appends transaction markers to the partitions that this broker leads."""
+    """Appends transaction markers to the partitions that this broker leads."""
 
     def __init__(
         self,
@@ -279,8 +277,7 @@ class MarkerWriter:
         self._groups = groups
 
     def serve(self, rpc: Rpc) -> None:
-        """Register the call with which transaction coordinators send their markers to this
-        broker."""
+        """Register the call with which coordinators send their markers to this broker."""
         rpc.serve(OPERATION, _ENDS, self._serve)
 
     def _serve(self, sender: ReplicaId, ends: Any, on_answer: OnAnswer) -> None:

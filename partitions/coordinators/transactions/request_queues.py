@@ -21,8 +21,7 @@ Refuse = Callable[[ErrorCode], None]
 
 
 class _Step:
-    """This is one request that waits until earlier requests with the same transactional id have
-    finished."""
+    """A request that waits for the earlier ones of its transactional id."""
 
     __slots__ = ("refuse", "run", "timeout")
 
@@ -33,8 +32,7 @@ class _Step:
 
 
 class _Queue:
-    """This holds the waiting requests of one transactional id. It exists only while the id is busy
-    or requests wait."""
+    """The waiting requests of one transactional id; exists only while it is busy or some wait."""
 
     __slots__ = ("busy", "steps")
 

@@ -25,7 +25,7 @@ epoch."""
 
 
 class TransactionStatus(IntEnum):
-    """These are the states of a transaction, with the numbers that Kafka stores."""
+    """The states of a transaction, with the numbers that Kafka stores."""
 
     EMPTY = 0
     ONGOING = 1
@@ -42,8 +42,7 @@ class TransactionStatus(IntEnum):
 
 
 class Transaction(NamedTuple):
-    """This is the stored state of a transactional id: its producer, and its current or last
-    transaction."""
+    """The stored state of a transactional id: its producer, and its current or last transaction."""
 
     producer_id: int
     epoch: int
@@ -59,13 +58,11 @@ class Transaction(NamedTuple):
     """If the producer epoch has reached its maximum, the transactional id switches to this new
     producer id once the current transaction's markers are written. Otherwise this is -1."""
     version: int = 0
-    """This is the version of the transaction protocol (Kafka's transaction.version, KIP-890) with
-    which the last transaction was ended. From version 2 on, ending a transaction raises the
-    producer epoch."""
+    """The transaction.version (KIP-890) with which the last transaction ended. From 2 on, ending a
+    transaction raises the producer epoch."""
     last_epoch: int = NONE
-    """This is the producer epoch that the client sent in the InitProducerId request that led to the
-    current epoch, or -1. It is stored so that a retry of that request is recognized, even by the
-    next coordinator."""
+    """The epoch in the InitProducerId request that led to the current one, or -1. It is stored so
+    that even the next coordinator recognizes a retry of that request."""
 
     @property
     def is_ending(self) -> bool:

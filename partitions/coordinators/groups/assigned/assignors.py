@@ -21,14 +21,14 @@ The uniform assignor then repeats its balancing, at most this many times."""
 
 
 class Subscriber(NamedTuple):
-    """This is what an assignor knows about one member of the group."""
+    """What an assignor knows about one member of the group."""
 
     member_id: str
     instance_id: str | None
     topics: frozenset[bytes]
-    """These are the ids of the existing topics to which the member subscribes."""
+    """Ids of the subscribed topics that exist."""
     assigned: Assignment = NOTHING
-    """This is the member's previous target assignment, which the uniform assignor tries to keep."""
+    """The previous target assignment, which the uniform assignor tries to keep."""
 
 
 Assignments: TypeAlias = dict[str, Assignment]
@@ -105,8 +105,11 @@ def _number_of_members(pool: tuple[tuple[str, ...], set[bytes]]) -> tuple[int, t
 
 
 class _Pool:
-    """This is a set of topics that all have the same subscribers. The uniform assignor distributes
-    their partitions together, since any of these partitions may go to any of those members."""
+    """Topics that all have the same subscribers.
+
+    The uniform assignor distributes their partitions together, since any of them may go to any of
+    those members.
+    """
 
     def __init__(
         self,
@@ -114,8 +117,7 @@ class _Pool:
         topics: set[bytes],
         shares: dict[str, set[TopicIdPartition]],
     ) -> None:
-        """`shares` maps each member id to the partitions assigned to it so far, of all topics. All
-        `_Pool` objects of one assignment modify this same dictionary."""
+        """`shares` has each member's partitions so far, of all topics; all pools modify it."""
         self.topics = topics
         self._subscribers = subscribers
         self._shares = shares
@@ -170,4 +172,4 @@ class _Pool:
 ASSIGNORS: Final[Mapping[str, Assignor]] = MappingProxyType(
     {"uniform": assign_uniform, "range": assign_range}
 )
-"""This maps the names in `group.consumer.assignors` to the assignors."""
+"""By their names in `group.consumer.assignors`."""

@@ -58,7 +58,7 @@ A = TypeVar("A", bound=HeartbeatAnswer)
 
 
 class AssignedGroup(ABC, Generic[S, R, A]):
-    """This is the state machine of one group whose partitions the broker assigns.
+    """The state machine of one group whose partitions the broker assigns.
 
     A subclass for a kind of group chooses the types of subscriptions, requests and responses, and
     overrides only the hooks. Times are monotonic microseconds.
@@ -69,12 +69,11 @@ class AssignedGroup(ABC, Generic[S, R, A]):
 
     layout: RecordLayout[S]
     blank: S
-    """This placeholder subscription, without topics, is what a new member has until its first
-    heartbeat is applied."""
+    """A new member's subscription, without topics, until its first heartbeat is applied."""
     outer_records: ClassVar[tuple[KeyKind, ...]] = ()
-    """These are the additional record types that a kind of group stores, such as a streams group's
-    topology. They are written before the record with the group epoch and deleted after it, so that
-    they exist whenever the group does."""
+    """Further record types of this kind of group, such as a streams group's topology. They are
+    written before the group epoch's record and deleted after it, so they exist whenever the group
+    does."""
 
     def __init__(self, group_id: str, settings: ConsumerGroupSettings) -> None:
         self.group_id = group_id
@@ -86,27 +85,26 @@ class AssignedGroup(ABC, Generic[S, R, A]):
         self.held_bytes = 0
         """The group's members take about this much memory."""
         self.has_lost_members = False
-        """This is true if a member has left or was replaced since the last call of `changes`."""
+        """Whether a member has left or was replaced since the last call of `changes`."""
         self._epoch = GroupEpoch()
         self._target_epoch = 0
         self._targets: dict[str, Assignment] = {}
         self._topics = SubscribedTopics()
         self._static: dict[str, AssignedMember[S]] = {}
-        """This has the static members by instance id."""
+        """Static members by instance id."""
         self._owners: dict[object, str] = {}
-        """This maps each resource that only one member may hold at a time, such as a partition, to
-        the id of the member that holds it. The method `claims` says which resources an assignment
-        takes."""
+        """The id of the member that holds each exclusive resource, such as a partition (see
+        `claims`)."""
         self._since: dict[str, dict[tuple[Any, int], int]] = {}
         """By member id and partition, this has the member epoch in which the member got the
         partition. Offset commits with that epoch or a later one are accepted."""
         self._resubscribed = False
-        """This is true if the group's members, their subscriptions or its assignor have changed
-        since the subscribed topics were last looked up in the cluster's metadata."""
+        """Whether members, subscriptions or the assignor have changed since the subscribed topics
+        were last looked up in the metadata."""
         self._unwritten: dict[ConsumerKey, None] = {}
         self._why: Rebalance | None = None
-        """This says which member is causing a rebalance, and why, for the broker's log. It is
-        cleared when the new group epoch begins."""
+        """The cause of the coming rebalance, for the broker's log; cleared when its epoch
+        begins."""
         self._begun: Rebalance | None = None
 
     # --- hooks

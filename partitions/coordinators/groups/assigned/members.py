@@ -27,8 +27,7 @@ def by_topic(assignment: Assignment) -> dict[bytes, list[int]]:
 
 
 class MemberState(IntEnum):
-    """These are Kafka's reconciliation states of a member, with the numbers that are stored in
-    records."""
+    """Kafka's reconciliation states of a member, with the numbers that records store."""
 
     STABLE = 0
     """The member owns every partition that the target assignment of its member epoch gives it, and
@@ -50,19 +49,16 @@ def size_of(topics: tuple[str, ...]) -> int:
 
 
 class ClassicProtocols(NamedTuple):
-    """These are the fields of a JoinGroup request that a consumer group keeps for a member of the
-    classic protocol."""
+    """What a consumer group keeps of a classic member's JoinGroup request."""
 
     session_timeout_ms: int
     protocols: tuple[tuple[str, bytes], ...]
-    """Each pair has the name of an assignor and the member's metadata for it. The preferred one is
-    first."""
+    """Pairs of an assignor's name and the member's metadata for it, the preferred one first."""
 
 
 @dataclass(frozen=True, slots=True)
 class Subscription:
-    """A subscription has what a member has reported about itself: its identity, topics and
-    preferences."""
+    """What a member has reported about itself: its identity, topics and preferences."""
 
     instance_id: str | None = None
     """Only a static member has an instance id, with which it keeps its assignment across
@@ -71,7 +67,7 @@ class Subscription:
     client_id: str = ""
     client_host: str = ""
     topics: tuple[str, ...] = ()
-    """These are the sorted names of the topics to which the member subscribes by name."""
+    """The topics subscribed to by name, sorted."""
     pattern: str = ""
     """The member also subscribes to the topics that match this regular expression, unless it is
     empty."""
@@ -79,8 +75,7 @@ class Subscription:
     """The member is removed if it takes longer than this to revoke partitions."""
     assignor: str | None = None
     classic: ClassicProtocols | None = None
-    """This is set for a member of the classic protocol, and None for one that sends KIP-848
-    heartbeats."""
+    """None for a member that sends KIP-848 heartbeats."""
 
     @property
     @only_reads
@@ -96,30 +91,27 @@ S = TypeVar("S", bound=Subscription)
 
 
 class AssignmentPosition(NamedTuple):
-    """This is what KIP-848 calls a member's current assignment: its member epoch, the partitions
-    that it owns now, and those that it must still revoke to reach its target assignment."""
+    """KIP-848's current assignment: a member's epoch, what it owns, and what it must revoke."""
 
     epoch: int = 0
     previous_epoch: int = 0
-    """This was the member's epoch before the current one. Its heartbeats still carry it if the
-    response with the new epoch was lost."""
+    """The epoch that the member's heartbeats still carry if the response with the new one was
+    lost."""
     state: MemberState = MemberState.STABLE
     assigned: Assignment = NOTHING
     revoked: Assignment = NOTHING
-    """The member was told to revoke these partitions, but may still be reading them."""
+    """Partitions that the member was told to revoke, but may still be reading."""
 
     @property
     @only_reads
     def held(self) -> Assignment:
-        """Return the partitions that the member may be reading: the assigned ones, and those not
-        yet revoked."""
+        """The partitions that the member may be reading."""
         return self.assigned | self.revoked if self.revoked else self.assigned
 
 
 @dataclass(eq=False, slots=True)
 class AssignedMember(Generic[S]):
-    """This is one member of a group. Change it through its `AssignedGroup`, which keeps indexes and
-    totals of its members."""
+    """A member of a group. Change it through its `AssignedGroup`, which indexes its members."""
 
     member_id: str
     subscription: S
@@ -131,8 +123,7 @@ class AssignedMember(Generic[S]):
 
     @property
     def deadline_us(self) -> int:
-        """Return when the member will be removed, because its session or its time to revoke
-        partitions expires."""
+        """When the member is removed, because its session or its time to revoke expires."""
         if self.revocation_end_us is None:
             return self.session_end_us
         return min(self.session_end_us, self.revocation_end_us)

@@ -24,7 +24,7 @@ from partitions.wire import encode_data
 
 
 class KeyKind(IntEnum):
-    """These are Kafka's numbers for the record types, which are stored at the start of each key."""
+    """Kafka's numbers for the record types, stored at the start of each key."""
 
     GROUP = 3
     SUBSCRIPTION = 5
@@ -46,13 +46,12 @@ class KeyKind(IntEnum):
 
 
 class ConsumerKey(NamedTuple):
-    """This is the decoded key of a record of a consumer, share or streams group."""
+    """The decoded key of a record of a consumer, share or streams group."""
 
     group: str
     kind: KeyKind
     name: str = ""
-    """This is the id of the member, or the subscribed regular expression, that the record is about.
-    It is empty in records about the whole group."""
+    """The member id or regular expression that the record is about; empty for the whole group."""
 
 
 KINDS_WITH_NAME = (
@@ -70,34 +69,29 @@ KINDS_WITH_NAME = (
 
 
 class GroupEpoch(NamedTuple):
-    """This is the value of the record that has the group's epoch. The group exists as long as this
-    record does."""
+    """The value of the group's own record. The group exists as long as that record does."""
 
     epoch: int = 0
     topics_hash: int = 0
-    """This hash of the subscribed topics' ids and partition counts shows when they have changed."""
+    """A hash of the subscribed topics' ids and partition counts, to detect their changes."""
 
 
 class Matches(NamedTuple):
-    """These are the topics that matched a subscribed regular expression when it was last
-    evaluated."""
+    """The topics that matched a subscribed regular expression when it was last evaluated."""
 
     topics: frozenset[str] = frozenset()
     image: int = -1
-    """The regular expression was last matched against the topics that existed at this position of
-    the metadata log."""
+    """The position in the metadata log at that evaluation."""
     time_ms: int = -1
-    """The regular expression was last matched against the cluster's topics at this wall-clock
-    time."""
+    """The wall-clock time of that evaluation."""
 
 
 Since: TypeAlias = Mapping[tuple[Any, int], int]
-"""This maps each of a member's partitions to the member epoch in which the member got it."""
+"""The member epoch in which a member got each of its partitions."""
 
 
 class RecordLayout(NamedTuple, Generic[S]):
-    """This bundles the record types, encoders and decoders with which one kind of group (consumer,
-    share or streams) is stored in `__consumer_offsets`."""
+    """The record types and codecs with which one kind of group is stored."""
 
     group: KeyKind
     subscription: KeyKind

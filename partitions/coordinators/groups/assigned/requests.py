@@ -20,8 +20,7 @@ expires."""
 
 @dataclass(frozen=True, slots=True)
 class MemberHeartbeat:
-    """This is a ConsumerGroupHeartbeat or ShareGroupHeartbeat request. A field is None if it has
-    not changed since the member's last heartbeat."""
+    """A ConsumerGroupHeartbeat or ShareGroupHeartbeat request; None means unchanged."""
 
     member_id: str
     epoch: int
@@ -32,10 +31,10 @@ class MemberHeartbeat:
     topics: tuple[str, ...] | None = None
     pattern: str | None = None
     rebalance_timeout_ms: int = -1
-    """The value -1 means that the timeout has not changed since the last heartbeat."""
+    """-1 if unchanged."""
     assignor: str | None = None
     owned: Assignment | None = None
-    """The member reports that it currently reads these partitions."""
+    """The partitions that the member says it is reading."""
 
     @property
     @only_reads
@@ -62,23 +61,20 @@ class MemberHeartbeat:
 
 @dataclass(frozen=True, slots=True)
 class HeartbeatAnswer:
-    """This is the coordinator's response to a member's heartbeat."""
-
     member_id: str
     epoch: int
     assigned: Assignment | None = None
-    """These are the member's partitions, or None if they have not changed."""
+    """The member's partitions, or None if they have not changed."""
     next_ms: int = 0
-    """The member should send its next heartbeat after this interval."""
+    """The interval until the member's next heartbeat."""
 
 
 class Topics(Protocol):
-    """This is a view of the cluster's topics, on behalf of the client that sent a heartbeat."""
+    """The cluster's topics, as the client that sent a heartbeat may see them."""
 
     @property
     def image(self) -> int:
-        """Return the position in the metadata log up to which this broker's information on topics
-        is current."""
+        """The position in the metadata log that this view reflects."""
 
     @property
     def time_ms(self) -> int:

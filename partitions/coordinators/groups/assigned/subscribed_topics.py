@@ -22,13 +22,13 @@ see."""
 
 
 class SubscribedTopics:
-    """This caches the names, ids and partition counts of a group's topics between heartbeats."""
+    """Caches the names, ids and partition counts of a group's topics between heartbeats."""
 
     def __init__(self) -> None:
         self.matches: dict[str, Matches] = {}
-        """This has the matching topics for each subscribed regular expression."""
+        """By subscribed regular expression."""
         self.sizes: dict[bytes, int] = {}
-        """This has the number of partitions of each subscribed topic, by topic id."""
+        """Partition counts by topic id."""
         self._names: frozenset[str] = frozenset()
         self._ids: dict[str, bytes] = {}
         self._ids_of: dict[tuple[tuple[str, ...], str], frozenset[bytes]] = {}
@@ -37,8 +37,7 @@ class SubscribedTopics:
 
     @only_reads
     def names_of(self, subscription: Subscription) -> Iterable[str]:
-        """Return the topics that the subscription names or that its pattern matches. They need not
-        exist."""
+        """Return the topics that the subscription names or matches. They need not exist."""
         if not subscription.pattern:
             return subscription.topics
         matches = self.matches.get(subscription.pattern, Matches())

@@ -25,9 +25,11 @@ from raftlog.only_reads import only_reads
 
 
 class SubscriberGroup(AssignedGroup[Subscription, MemberHeartbeat, HeartbeatAnswer]):
-    """This is the base class of consumer and share groups, and handles their heartbeats. A subclass
-    supplies its record formats, its assignors, and the method `claims`, which says whether members
-    hold their partitions exclusively."""
+    """Handles the heartbeats of consumer and share groups.
+
+    A subclass supplies its record formats, its assignors, and `claims`, which says whether members
+    hold their partitions exclusively.
+    """
 
     blank = Subscription()
     assignors: ClassVar[Mapping[str, Assignor]]

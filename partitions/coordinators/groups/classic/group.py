@@ -35,7 +35,7 @@ MEMBER_BYTES = 1024
 
 
 class ClassicGroup:
-    """This is the state machine of one classic group. All times are monotonic microseconds.
+    """The state machine of one classic group. All times are monotonic microseconds.
 
     After every call that takes a time, and after `drop` and `delete`, the caller must take
     `effects` and read `deadline`. After a pause of the process, handle the received requests before
@@ -52,8 +52,10 @@ class ClassicGroup:
     def restored(
         cls, group_id: str, settings: ClassicGroupSettings, snapshot: GroupSnapshot, now_us: int
     ) -> ClassicGroup:
-        """Rebuild a group from its last record in the log. It is Stable, or Empty if the record has
-        no members. Every member starts a full session."""
+        """Rebuild a group from its last record in the log.
+
+        It is Stable, or Empty if the record has no members. Every member starts a full session.
+        """
         group = cls(group_id, settings)
         group._phases = Phases(settings, snapshot)
         group._phases.load(snapshot, now_us)

@@ -20,8 +20,10 @@ PROTOCOL_BYTES = 200
 
 @dataclass(eq=False, slots=True)
 class ClassicMember:
-    """This is one member of a classic group. Change `protocols`, `join_ticket` and `lost` only
-    through `ClassicMembers`, which keeps counts of them."""
+    """A member of a classic group.
+
+    Change `protocols`, `join_ticket` and `lost` only through `ClassicMembers`, which counts them.
+    """
 
     member_id: str
     group_instance_id: str | None
@@ -34,13 +36,12 @@ class ClassicMember:
     protocols: Protocols
     assignment: bytes = b""
     is_new: bool = False
-    """This is true while the member waits for its first rebalance to complete, and so has never
-    been part of a generation."""
+    """Whether the member still waits for its first generation."""
     join_ticket: Ticket | None = None
     sync_ticket: Ticket | None = None
     lost: bool = False
-    """This is true if the member's connection broke while it waited for a JoinGroup or SyncGroup
-    response, and it has sent no request since."""
+    """Whether its connection broke while it waited for a JoinGroup or SyncGroup response, and it
+    has sent no request since."""
     deadline_us: int | None = None
     """The member's session expires at this time, and it is then removed. This is None while the
     member waits for a JoinGroup or SyncGroup response, except during its first join, which has its
@@ -115,8 +116,7 @@ def size_of(protocols: Protocols) -> int:
 
 
 class ClassicMembers:
-    """This holds a classic group's members in the order of joining. It maintains counts, so that a
-    join does not iterate over all members."""
+    """A group's members in the order of joining, with counts so that a join need not scan them."""
 
     __slots__ = (
         "_by_id",
@@ -135,12 +135,12 @@ class ClassicMembers:
         self.held_bytes = 0
         """The members' protocols and their metadata take about this much memory."""
         self.assigned_bytes = 0
-        """This is the total size of the current generation's assignments."""
+        """The total size of the current generation's assignments."""
         self.joined = 0
-        """This counts the members that the current rebalance need not wait for, because they have
-        sent their JoinGroup request or lost their connection."""
+        """How many members the rebalance need not wait for: they have sent JoinGroup, or lost their
+        connection."""
         self.leader: str | None = None
-        """This is the member id of the group's leader, or None if the group has no members."""
+        """The leader's member id; None in an empty group."""
 
     @only_reads
     def __len__(self) -> int:

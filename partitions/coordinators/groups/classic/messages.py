@@ -45,8 +45,7 @@ class ClassicGroupState(Enum):
 
 @dataclass(frozen=True, slots=True)
 class MemberSnapshot:
-    """This is an immutable copy of a member, for the group's record, the leader's JoinGroup
-    response and DescribeGroups."""
+    """A copy of a member, for the group's record, the leader's JoinGroup and DescribeGroups."""
 
     member_id: str
     group_instance_id: str | None
@@ -55,14 +54,13 @@ class MemberSnapshot:
     rebalance_timeout_ms: int
     session_timeout_ms: int
     subscription: bytes
-    """This is the member's metadata for the protocol that the generation uses."""
+    """The member's metadata for the generation's protocol."""
     assignment: bytes
 
 
 @dataclass(frozen=True, slots=True)
 class GroupSnapshot:
-    """This is the stored state of a classic group: Kafka's GroupMetadataValue version 3, without
-    the timestamp that the coordinator adds."""
+    """Kafka's GroupMetadataValue version 3, without the timestamp that the coordinator adds."""
 
     protocol_type: str
     generation: int
@@ -73,8 +71,7 @@ class GroupSnapshot:
 
 @dataclass(frozen=True, slots=True)
 class JoinAnswer:
-    """This is the response to a JoinGroup request. With an error, the fields after `member_id` keep
-    their defaults."""
+    """A JoinGroup response. With an error, the fields after `member_id` keep their defaults."""
 
     ticket: Ticket
     error: ErrorCode
@@ -90,8 +87,7 @@ class JoinAnswer:
 
 @dataclass(frozen=True, slots=True)
 class SyncAnswer:
-    """This is the response to a SyncGroup request, with the member's assignment unless there is an
-    error."""
+    """A SyncGroup response, with the member's assignment unless there is an error."""
 
     ticket: Ticket
     error: ErrorCode
@@ -108,7 +104,7 @@ class Persist:
 
     token: int
     snapshot: GroupSnapshot | None
-    """This is the group's new record, or None for a tombstone."""
+    """None for a tombstone."""
 
 
 Effect: TypeAlias = JoinAnswer | SyncAnswer | Persist
@@ -116,25 +112,24 @@ Effect: TypeAlias = JoinAnswer | SyncAnswer | Persist
 
 @dataclass(frozen=True, slots=True)
 class GroupDescription:
-    """This has what a DescribeGroups response shows about a classic group."""
+    """What DescribeGroups shows about a classic group."""
 
     group_id: str
     state: ClassicGroupState
     protocol_type: str
-    """The protocol type is empty if the group never had a member."""
+    """Empty if the group never had a member."""
     protocol: str
-    """The name of the chosen protocol is empty unless the group is Stable."""
+    """Empty unless the group is Stable."""
     members: tuple[MemberSnapshot, ...]
     """The members' subscriptions are empty unless the group is Stable."""
 
 
 @dataclass(frozen=True, slots=True)
 class JoinRequest:
-    """This is a JoinGroup request of any version."""
+    """A JoinGroup request of any version."""
 
     member_id: str
-    """This is the id that the group gave the client earlier, or UNKNOWN_MEMBER at its first
-    join."""
+    """UNKNOWN_MEMBER at the client's first join."""
     new_member_id: str
     """The client gets this id if it becomes a new member. The caller generates it as Kafka does:
     the instance id or else the client id, '-', and a random UUID."""
@@ -159,14 +154,14 @@ class JoinRequest:
 
 @dataclass(frozen=True, slots=True)
 class SyncRequest:
-    """This is a SyncGroup request of any version."""
+    """A SyncGroup request of any version."""
 
     generation_id: int
     member_id: str
     group_instance_id: str | None = None
     protocol_type: str | None = None
-    """This is the kind of group that the member believes it is in, such as 'consumer'. It is None
-    in SyncGroup versions without the field, and is then not compared with the group's."""
+    """Such as 'consumer'. None in versions without the field, and then not compared with the
+    group's."""
     protocol_name: str | None = None
     assignments: Mapping[str, bytes] | None = None
     """The generation's leader sends each member's assignment, by member id. From other members the
@@ -175,7 +170,7 @@ class SyncRequest:
 
 @dataclass(frozen=True, slots=True)
 class HeartbeatRequest:
-    """This is a classic Heartbeat request of any version."""
+    """A Heartbeat request of any version."""
 
     member_id: str
     generation_id: int
@@ -184,8 +179,10 @@ class HeartbeatRequest:
 
 @dataclass(frozen=True, slots=True)
 class LeaveRequest:
-    """This names one member in a LeaveGroup request. Operators remove a static member by its
-    instance id alone, with UNKNOWN_MEMBER as the member id."""
+    """One member in a LeaveGroup request.
+
+    Operators remove a static member by its instance id alone, with UNKNOWN_MEMBER as the member id.
+    """
 
     member_id: str
     group_instance_id: str | None = None

@@ -35,8 +35,8 @@ POSTPONE_US_MIN = 1_000_000
 checks again."""
 _REBALANCING = ErrorCode.REBALANCE_IN_PROGRESS
 Then: TypeAlias = Callable[[int, ErrorCode], None]
-"""This callback is called when a write of the group's record has ended. It gets the current time,
-and NONE if the record is committed or else the error."""
+"""Called when a write of the group's record has ended, with the time and the error (NONE if
+committed)."""
 
 
 def because(cause: RebalanceCause, member: ClassicMember, client_reason: str = "") -> Rebalance:
@@ -45,8 +45,7 @@ def because(cause: RebalanceCause, member: ClassicMember, client_reason: str = "
 
 
 class Phases:
-    """This holds the state of one classic group, and takes the group through the phases of a
-    rebalance."""
+    """Takes one classic group through the phases of its rebalances."""
 
     def __init__(self, settings: ClassicGroupSettings, loaded: GroupSnapshot | None = None) -> None:
         self.settings = settings
@@ -56,8 +55,8 @@ class Phases:
         self.protocol: str | None = None
         self.members = ClassicMembers()
         self.pending: dict[str, int] = {}
-        """This maps each member id that was returned with MEMBER_ID_REQUIRED, and not used yet, to
-        its time of expiry."""
+        """When each member id expires that was returned with MEMBER_ID_REQUIRED and is not used
+        yet."""
         self.waiting = PendingAnswers()
         self.writing = PendingRecords(loaded)
         self.due_us: int | None = None
@@ -65,8 +64,7 @@ class Phases:
         or None if there is no timeout. It may be too early: only `tick` recomputes it exactly, so
         that a heartbeat need not iterate over all members."""
         self.begun: Rebalance | None = None
-        """This has the cause of the rebalance that has just begun. The coordinator writes it to the
-        broker's log, and resets it to None."""
+        """The cause of a rebalance that has just begun. The coordinator logs and clears it."""
         self._unsynced: set[str] = set()  # members of this generation that have not synced
         self._assigned = False  # this generation's assignments are being written
         self._join_deadline_us: int | None = None
@@ -411,8 +409,7 @@ class Phases:
 
 
 class PendingAnswers:
-    """This tracks a classic group's JoinGroup and SyncGroup requests that wait for a response. Each
-    is represented by a handle, called its ticket, which is stored on its member.
+    """The JoinGroup and SyncGroup requests that wait for a response, as tickets on their members.
 
     Responding removes the ticket, so no request is answered twice. If a member sends a second
     request, its first one is answered with an error, so none waits forever.
@@ -422,13 +419,15 @@ class PendingAnswers:
 
     def __init__(self) -> None:
         self.effects: list[Effect] = []
-        """The responses to send and the records to write collect here, in order."""
+        """Responses to send and records to write, in order."""
         self._by_ticket: dict[Ticket, ClassicMember] = {}
 
     def join(self, members: ClassicMembers, member: ClassicMember, ticket: Ticket) -> None:
-        """Record that the member waits for the response to the JoinGroup request `ticket`. If an
-        earlier JoinGroup of the member still waits, answer it with REBALANCE_IN_PROGRESS. Raise
-        ValueError if `ticket` is already registered."""
+        """Make the member wait for the response to the JoinGroup request `ticket`.
+
+        An earlier JoinGroup that still waits gets REBALANCE_IN_PROGRESS. Raise ValueError if
+        `ticket` is already registered.
+        """
         self.refuse_join(members, member, ErrorCode.REBALANCE_IN_PROGRESS, member.member_id)
         self._register(ticket, member)
         members.set_join_ticket(member, ticket)
@@ -496,8 +495,7 @@ class _Write(NamedTuple):
 
 
 class PendingRecords:
-    """This tracks a classic group's uncommitted records in order, and remembers the last committed
-    one."""
+    """A group's uncommitted records in order, and its last committed one."""
 
     __slots__ = ("_committed", "_committed_token", "_under_way", "_written")
 
@@ -576,8 +574,7 @@ def join_replacing(
 
 @dataclass(frozen=True, slots=True)
 class Replacement:
-    """This tracks the replacement of a static member until the record with its new member id is
-    committed."""
+    """The replacement of a static member, until the record with its new member id is committed."""
 
     phases: Phases
     generation: int
@@ -587,9 +584,7 @@ class Replacement:
     can_skip: bool
 
     def written(self, now_us: int, error: ErrorCode) -> None:
-        """Finish the replacement of a restarted static member, when the write of the group's record
-        with its new member id has ended. On success, answer its JoinGroup. If the write was
-        refused, answer with an error, and put the old member back."""
+        """Answer the new member's JoinGroup; if the write was refused, put the old member back."""
         phases, new = self.phases, self.new
         overtaken = (
             phases.state is not ClassicGroupState.STABLE or phases.generation != self.generation

@@ -44,7 +44,7 @@ from partitions.coordinators.runtime.state import BadRecord
 from partitions.errors import ErrorCode, KafkaError
 
 TopicName: TypeAlias = Callable[[bytes], str | None]
-"""This callback returns the name for a topic id, or None if the topic was deleted."""
+"""Returns the name for a topic id, or None if the topic was deleted."""
 
 
 def join(

@@ -20,8 +20,7 @@ from partitions.coordinators.groups.settings import ConsumerGroupSettings
 
 
 class ConsumerGroup(SubscriberGroup):
-    """This is one KIP-848 consumer group. During a migration it also has members of the classic
-    protocol."""
+    """A KIP-848 consumer group. During a migration it also has members of the classic protocol."""
 
     layout = LAYOUT
     assignors = ASSIGNORS

@@ -10,20 +10,19 @@ that records that failed together are not redelivered together."""
 
 
 class RedeliveryBackoff(NamedTuple):
-    """This is a share group's exponential backoff between deliveries, from its settings
-    `share.redelivery.backoff.*`."""
+    """The exponential backoff between deliveries, from `share.redelivery.backoff.*`."""
 
     first_us: int = 0
-    """After its first failed delivery, a record is not redelivered for this long. With 0, failed
-    records are always available again at once."""
+    """The pause after the first failed delivery. With 0, failed records are always available at
+    once."""
     max_us: int = 0
-    """The redelivery backoff grows with each failed delivery up to this length. If this is less
-    than `first_us`, the backoff stays at `first_us`."""
+    """The limit of the growing pause, which never falls below `first_us`."""
     factor: float = 1.0
 
     def pause_us(self, deliveries: int, chance: float = 0.0) -> int:
-        """Return how long to wait before redelivering a record whose delivery has failed
-        `deliveries` times. `chance` is a random number from 0 to 1 for jitter, which only lengthens
-        the wait."""
+        """Return the pause after a record's delivery has failed `deliveries` times.
+
+        `chance` is a random number from 0 to 1 for jitter, which only lengthens the pause.
+        """
         grown = min(self.first_us * self.factor ** (deliveries - 1), self.max_us)
         return round(max(self.first_us, grown) * (1 + JITTER * chance))

@@ -48,7 +48,7 @@ HEADERS_MAX = 5_000
 """At most this many record headers are copied into one batch of dead letters. If a single failed
 record has more, its dead letter has no copy of its key, value or headers."""
 _ANY_BYTES = "surrogateescape"
-"""This error handler lets header names be copied unchanged even if they are not valid UTF-8."""
+"""The error handler that copies header names unchanged even if they are not valid UTF-8."""
 _REJECTED = f"{REJECTED}."
 _EXHAUSTED = f"{EXHAUSTED}."
 _TOO_LARGE = f" {NOT_COPIED}: it is too large for this topic."
@@ -57,7 +57,7 @@ _UNREADABLE = f" {NOT_COPIED}: it cannot be decoded."
 
 
 class Demands(NamedTuple):
-    """These are the dead-letter topic's requirements for the batches written to it."""
+    """What a dead-letter topic requires of its batches."""
 
     bytes_max: int
     """A batch of several dead letters must not exceed this size. A single dead letter may."""
@@ -67,11 +67,10 @@ class Demands(NamedTuple):
 
 
 class DeadLetters(NamedTuple):
-    """This is one encoded batch of dead letters, ready to be appended to the dead-letter topic."""
+    """One encoded batch of dead letters."""
 
     batch: Buffer
-    """This is the encoded record batch for the dead-letter topic. It is empty if the source
-    partition's log no longer has any of the failed records."""
+    """Empty if the source partition's log no longer has any of the failed records."""
     records: int
     end: int
     """The batch covers the failed records before this offset of the source partition, except those
@@ -82,8 +81,7 @@ class _Source(NamedTuple):
     failed: FailedRecords
     record: Record
     fault: str = ""
-    """This explains why the failed record's key, value and headers could not be copied into its
-    dead letter. It is empty if they could."""
+    """Why the record's key, value and headers could not be copied; empty if they could."""
 
 
 class _NotInMemory(NamedTuple):
@@ -136,8 +134,10 @@ def _batch(records: Buffer, count: int, now_ms: int) -> Buffer:
 
 
 class _Encoder:
-    """This encodes dead letters for one partition. Consecutive ones usually differ only in the
-    offset header, so the other headers are cached."""
+    """Encodes the dead letters of one partition.
+
+    Consecutive ones usually differ only in the offset header, so the other headers are cached.
+    """
 
     def __init__(self, group_id: str, replica: Replica, demands: Demands, *, copies: bool) -> None:
         self._demands = demands

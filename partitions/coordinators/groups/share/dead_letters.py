@@ -50,8 +50,7 @@ REPEAT_US = 60_000_000
 
 
 class DeadLetterDestination(NamedTuple):
-    """This names the partition of a dead-letter topic that a batch is written to. `demands` has
-    that topic's rules for records, such as its size limit and whether it requires keys."""
+    """The partition of a dead-letter topic that gets a batch, and that topic's rules."""
 
     topic: Topic
     partition: int
@@ -62,7 +61,7 @@ OnWritten = Callable[[KafkaError | None], None]
 
 
 class DeadLetterTopics(Protocol):
-    """This gives access to dead-letter topics, whichever brokers lead their partitions."""
+    """Access to dead-letter topics, whichever brokers lead their partitions."""
 
     def find(self, topic: str, source: Replica) -> DeadLetterDestination:
         """Choose the partition of `topic` that gets the dead letters of `source`. If they cannot be
@@ -74,8 +73,7 @@ class DeadLetterTopics(Protocol):
 
 
 class _Trouble:
-    """This tracks a group whose dead letters currently cannot be written, and when that was last
-    logged."""
+    """A group whose dead letters cannot be written at present, and when that was last logged."""
 
     def __init__(self, since_us: int) -> None:
         self.since_us = since_us
@@ -85,9 +83,11 @@ class _Trouble:
         """The share partitions whose last write has failed, each with the reason."""
 
     def is_news(self, reason: str | None, now_us: int) -> bool:
-        """Return whether to log now that a group's dead letters cannot be written because of
-        `reason`, and if so remember that it was logged. Brief failures are not logged, log lines
-        are rate-limited, and a reason is not logged twice in a row."""
+        """Return whether to log `reason` now, and if so remember it as logged.
+
+        Brief failures are not logged, lines are rate-limited, and no reason is logged twice in a
+        row.
+        """
         if now_us < self.since_us + PATIENCE_US:
             return False
         if self.logged_us is not None and (
@@ -99,8 +99,7 @@ class _Trouble:
 
 
 class DeadLetterWriter:
-    """This writes the dead letters of all share partitions that one broker leads, and retries until
-    they are durable."""
+    """Writes the dead letters of a broker's share partitions, retrying until they are durable."""
 
     def __init__(
         self, reactor: Reactor, rules: Callable[[str], GroupRules], topics: DeadLetterTopics
@@ -109,18 +108,17 @@ class DeadLetterWriter:
         self._rules = rules
         self._topics = topics
         self._busy: set[LedSharePartition] = set()
-        """These share partitions already have a background task that writes or retries their dead
-        letters, so no second one is started."""
+        """Share partitions that already have a task for their dead letters."""
         self._waiting: deque[tuple[LedSharePartition, Callable[[None], None]]] = deque()
         self._writing: set[LedSharePartition] = set()
         self._goes_on = False
         self._slices = TimeSlices(reactor)
         self._troubles: dict[str, _Trouble] = {}
-        """This has the groups whose dead letters currently cannot be written, by group id."""
+        """By group id."""
         self.written = 0
-        """This counts the dead letters written since the broker started."""
+        """Dead letters written since the broker started."""
         self.failures = 0
-        """This counts the failed attempts to write a batch of dead letters."""
+        """Failed attempts to write a batch."""
 
     @property
     def stuck_s(self) -> float:

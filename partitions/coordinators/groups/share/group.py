@@ -66,20 +66,17 @@ def assign_simple(members: Sequence[Subscriber], sizes: Mapping[bytes, int]) -> 
 
 
 class ShareGroup(SubscriberGroup):
-    """This is the state machine of a share group's membership. Several members may be assigned the
-    same partition."""
+    """A share group's membership. Several members may be assigned the same partition."""
 
     layout = LAYOUT
     assignors: ClassVar[Mapping[str, Assignor]] = {"simple": assign_simple}
 
     def is_full(self, request: MemberHeartbeat) -> bool:
-        """Return whether this is a full heartbeat, which omits no field as unchanged. In a share
-        group the only such field is the list of subscribed topics."""
+        """The topics are the only field that a share group's heartbeat may omit as unchanged."""
         return request.topics is not None
 
     def claims(self, member: AssignedMember[Subscription], partitions: Assignment) -> Assignment:
-        """Return the empty set: a share group's member holds no partition exclusively, since other
-        members may read the same partitions."""
+        """Claim nothing, since other members may read the same partitions."""
         return NOTHING
 
     @property

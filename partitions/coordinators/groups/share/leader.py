@@ -82,7 +82,7 @@ share partition's state, or an administrator has reset or deleted that state."""
 
 
 class GroupRules(NamedTuple):
-    """These are the settings of one share group that a partition's leader applies."""
+    """The settings of one share group that a partition's leader applies."""
 
     limits: ShareLimits = ShareLimits()
     first_age_ms: float = 0
@@ -100,8 +100,7 @@ class GroupRules(NamedTuple):
 
 
 class Delivery(NamedTuple):
-    """This is a partition's result for one ShareFetch: whole batches, and the offsets in them that
-    the member has acquired."""
+    """A partition's result for one ShareFetch: whole batches, and the offsets acquired in them."""
 
     records: bytes
     acquired: list[Acquired]
@@ -111,43 +110,38 @@ NOTHING = Delivery(b"", [])
 
 
 class LedSharePartition:
-    """This serves one share group in one partition for one leader epoch, and keeps its state
-    durable at the share coordinator."""
+    """Serves one share group in one partition for one leader epoch, and keeps its state durable."""
 
     def __init__(self, key: ShareKey, replica: Replica, leader: ShareLeader) -> None:
         self.key = key
         self.epoch = replica.leader_epoch
         self.closed: ErrorCode | None = None
-        """This is the error with which the share partition was closed, or None while it is in
-        use."""
+        """The error with which it was closed; None while it is in use."""
         self.partition: SharePartition | None = None
-        """This tracks the delivery state of the group's in-flight records in this partition. It is
-        None until the stored state has been read from the share coordinator."""
+        """The window; None until its state has been read from the share coordinator."""
         self.replica = replica
         self._leader = leader
         self._reactor = leader.reactor
         self._snapshot = ShareSnapshot(DurableState(NO_OFFSET))
         self._watchers = ReplicaWatchers()
         self._waiting: list[Done] = []
-        """These callbacks wait for state changes that have not been sent to the share coordinator
-        yet. They move to `_sent` when the next write begins."""
+        """Callbacks that wait for changes not yet sent to the share coordinator. They move to
+        `_sent` when the next write begins."""
         self._sent: list[Done] = []
         self._changed = self._writing = False
         self._updates_left = self._updated_ranges = 0
         self.failed: list[FailedRecords] = []
-        """These failed records still have to be written to the dead-letter topic. The share
-        coordinator has already stored that they must not be delivered again (Kafka's state
-        ARCHIVING)."""
+        """Records that are durably ARCHIVING, and whose dead letters are still to be written."""
         self._failed_sent: list[FailedRecords] = []
         self.rests = False
-        """This is true if no member of the group fetches from this broker any more. The share
-        partition then closes as soon as its state and its dead letters are written."""
+        """Whether no member fetches from this broker any more. The share partition then closes as
+        soon as its state and its dead letters are written."""
         self._reader = ShareReader(replica)
         self._is_reading = False
-        """This is true while a read from the disk is in flight. There is at most one at a time."""
+        """Whether a read from the disk is in flight; there is at most one."""
         self._read_failed: ReadFailed | None = None
-        """This is the error of the last read from the disk, or None. The next fetch that would have
-        to wait for the disk fails with this error."""
+        """The error of the last read from the disk, for the next fetch that would wait for the
+        disk."""
         self._deciding: dict[object, Done | None] = {}
         """Each entry is a postponed write of the state, with the callback of the acknowledgement
         that waits for it (None if no client waits). The write is postponed because records were
@@ -543,8 +537,7 @@ class LedSharePartition:
 
 
 class ShareLeader:
-    """This keeps the share partitions of all share groups, for the partitions that this broker
-    leads."""
+    """The share partitions of all groups, in the partitions that this broker leads."""
 
     def __init__(
         self,
@@ -572,7 +565,7 @@ class ShareLeader:
         self._ranges_of: dict[LedSharePartition, int] = {}
         self._of_group: dict[str, dict[LedSharePartition, None]] = {}
         self._led: dict[tuple[bytes, int], dict[str, LedSharePartition]] = {}
-        """This has the open share partitions by (topic id, partition), and then by group id."""
+        """Open share partitions by (topic id, partition), then by group id."""
         self._timers = Deadlines[LedSharePartition](reactor, self._look, PAUSED_US)
 
     @only_reads

@@ -27,13 +27,12 @@ DECODED_BYTES = 1024 * 1024
 emptied, because that work blocks the event loop."""
 
 Batch = tuple[BatchHeader, memoryview, bool]
-"""This is a record batch's header, its bytes, and whether share consumers may get its records
-(false for transaction markers, for example)."""
+"""A batch's header, its bytes, and whether members may get its records (not those of a marker, for
+example)."""
 
 
 class ShareDemand(NamedTuple):
-    """This says how much a member's ShareFetch request may take from one partition, in bytes and in
-    records."""
+    """How much a ShareFetch may take from one partition."""
 
     max_bytes: int
     records: int
@@ -45,17 +44,15 @@ class ShareDemand(NamedTuple):
 
 
 class ShareReader:
-    """This reads the log of one partition for one share group."""
+    """Reads the log of one partition for one share group."""
 
     def __init__(self, replica: Replica) -> None:
         self._replica = replica
         self._record_bytes = 1000
-        """This is the average size of a record in the last read, from which the size of the next
-        read is estimated."""
+        """The average size of a record in the last read, to estimate the size of the next read."""
         self._decoded: BatchHeader | None = None
         self._offsets: Sequence[int] = ()
-        """These are the offsets of the records in the last decoded batch. They are cached because
-        one batch may serve many fetches."""
+        """The record offsets of the last decoded batch, which may serve many fetches."""
         self._decoded_bytes = 0
 
     def read(self, offset: int, end: int, wanted: ShareDemand, committed: bool) -> list[Batch]:

@@ -33,9 +33,7 @@ class _Resting(NamedTuple):
 
 
 class RestingWindows:
-    """This is one broker's bounded cache of share partitions whose group has no members at the
-    moment. It preserves state that exists only in memory, such as redelivery backoffs, until a
-    member returns."""
+    """A broker's bounded cache of the windows of groups that have no members at the moment."""
 
     def __init__(self) -> None:
         self._kept: dict[ShareKey, _Resting] = {}
@@ -46,8 +44,7 @@ class RestingWindows:
 
     @only_reads
     def find(self, key: ShareKey) -> SharePartition | None:
-        """Return the in-memory delivery state that was kept for the share partition `key` when its
-        group's last member left, or None. The state stays in the cache."""
+        """Return the cached window, if any, and leave it in the cache."""
         return self._kept[key].window if key in self._kept else None
 
     def keep(self, key: ShareKey, epoch: int, window: SharePartition) -> None:

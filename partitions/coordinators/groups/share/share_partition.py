@@ -49,8 +49,7 @@ from raftlog.only_reads import only_reads
 
 
 class RecordState(IntEnum):
-    """These are the delivery states of a record in a share group, with the numbers that Kafka
-    stores."""
+    """The delivery states of a record, with the numbers that Kafka stores."""
 
     AVAILABLE = 0
     ACQUIRED = 1
@@ -66,7 +65,7 @@ class RecordState(IntEnum):
 
 
 class AcknowledgeType(IntEnum):
-    """These are the ways in which a member can acknowledge a record, with Kafka's numbers."""
+    """The ways to acknowledge a record, with Kafka's numbers."""
 
     GAP = 0
     """The member found no record at this offset, because compaction has removed it."""
@@ -75,14 +74,16 @@ class AcknowledgeType(IntEnum):
     REJECT = 3
     RENEW = 4
     UNUSED = 113
-    """This is our extension for a record that the member never began to process. It acts like
-    RELEASE, but the delivery does not count."""
+    """Our extension for a record that the member never began to process: like RELEASE, but the
+    delivery does not count."""
 
 
 class IfIsolated(Enum):
-    """This says what a fetch does when it reaches an isolated record: take it, stop before it, or
-    skip it. An isolated record is suspected of crashing consumers, so it may go only to a member
-    that holds no other record."""
+    """What a fetch does when it reaches an isolated record.
+
+    Such a record is suspected of crashing consumers, so it may go only to a member that holds no
+    other record.
+    """
 
     TAKE = auto()
     STOP = auto()
@@ -90,7 +91,7 @@ class IfIsolated(Enum):
 
 
 class ShareLimits(NamedTuple):
-    """These are a share group's settings for deliveries. The defaults are Kafka's."""
+    """A share group's settings for deliveries, with Kafka's defaults."""
 
     record_locks: int = 2000
     """share.partition.max.record.locks: at most this many records of a partition may be in flight,
@@ -101,13 +102,12 @@ class ShareLimits(NamedTuple):
     """share.record.lock.duration.ms: a member must acknowledge or renew a record within this
     time."""
     dead_letters: bool = False
-    """This is true if the group has a dead-letter topic for records that fail."""
+    """Whether the group has a dead-letter topic."""
     backoff: RedeliveryBackoff = RedeliveryBackoff()
 
 
 class StateBatch(NamedTuple):
-    """This is the stored delivery state and delivery count of the consecutive offsets from `first`
-    to `last`, inclusive."""
+    """The stored state and delivery count of the offsets from `first` to `last`, inclusive."""
 
     first: int
     last: int
@@ -116,8 +116,7 @@ class StateBatch(NamedTuple):
 
 
 class DurableState(NamedTuple):
-    """This is the part of a share partition's state that the share coordinator stores, and that so
-    survives a change of leader.
+    """The part of a window that the share coordinator stores, and that survives a new leader.
 
     The group has finished all offsets before `start`. `batches` has the state and delivery count of
     later ones. An offset that they omit is available, with a delivery count of 0.
@@ -127,9 +126,7 @@ class DurableState(NamedTuple):
     batches: tuple[StateBatch, ...] = ()
 
     def updated(self, changes: DurableState) -> DurableState:
-        """Return this state with the incremental update `changes` applied. The update has the new
-        start offset and the ranges of offsets whose state has changed (see
-        `SharePartition.take_changes`)."""
+        """Return this state with an update from `SharePartition.take_changes` applied."""
         batches = list(self.batches)
         # Batches that are available and were never delivered are not stored. So overwriting all
         # offsets before the new start with such a batch removes them.
@@ -150,8 +147,10 @@ class DurableState(NamedTuple):
 
 
 class Acknowledgement(NamedTuple):
-    """This is a member's acknowledgement of the offsets from `first` to `last`. `types` has either
-    one AcknowledgeType (such as ACCEPT or REJECT) for all offsets, or one for each."""
+    """A member's acknowledgement of the offsets from `first` to `last`.
+
+    `types` has either one `AcknowledgeType` for all offsets, or one for each.
+    """
 
     first: int
     last: int
@@ -159,23 +158,19 @@ class Acknowledgement(NamedTuple):
 
 
 class ShareRead(NamedTuple):
-    """This says which offsets hold a deliverable record, in the part of the log that one fetch has
-    read: from `offset` up to but excluding `end`."""
+    """Which offsets hold a deliverable record, in one read from `offset` up to `end`, exclusive."""
 
     offset: int
     end: int
     batches: Sequence[tuple[int, int]]
-    """These are the (first, last) offsets of the batches with records for members, in order. The
-    offsets between them belong to control batches, aborted transactions or compacted records."""
+    """The (first, last) offsets of the deliverable batches, in order. Between them lie control
+    batches, aborted transactions or compacted records."""
     gaps: Sequence[tuple[int, int]] = ()
-    """These are the (first, last) ranges inside `batches` whose records compaction has removed, in
-    order."""
+    """The (first, last) ranges inside `batches` that compaction has removed, in order."""
 
     @only_reads
     def missing(self) -> list[tuple[int, int]]:
-        """Return the sorted (first, last) ranges of offsets, in the part of the log that one fetch
-        has read, that have no deliverable record: transaction markers, aborted records, and records
-        removed by compaction."""
+        """Return the sorted (first, last) ranges of this read that have no deliverable record."""
         starts = [self.offset, *[last + 1 for _, last in self.batches]]
         ends = [*[first for first, _ in self.batches], self.end]
         between = zip(starts, ends, strict=True)
@@ -183,25 +178,23 @@ class ShareRead(NamedTuple):
 
 
 class Acquired(NamedTuple):
-    """This is a range of offsets, `last` included, on which a member has got acquisition locks in
-    one ShareFetch."""
+    """Offsets that a member has acquired in one ShareFetch, `last` included."""
 
     first: int
     last: int
     deliveries: int
-    """This is the records' delivery count, including this delivery."""
+    """The delivery count, including this delivery."""
 
 
 class FailedRecords(NamedTuple):
-    """This is a range of failed records, `last` included, whose dead letters are not written
-    yet."""
+    """Failed records, `last` included, whose dead letters are not written yet."""
 
     first: int
     last: int
     deliveries: int
     rejected: bool
-    """This is true if a member rejected the records. It is false if they used up their deliveries,
-    or if a new leader has loaded them and cannot know."""
+    """False if the records used up their deliveries, or if a new leader has loaded them and cannot
+    know."""
 
 
 class _Range(NamedTuple):
@@ -210,30 +203,27 @@ class _Range(NamedTuple):
     state: RecordState
     deliveries: int = 0
     member: str = ""
-    """This is the id of the member that holds the records' acquisition lock, or empty. Records that
-    are ACQUIRED without a member were rejected or have used up their deliveries, and wait for
-    `SharePartition.decide` to say what happens to them."""
+    """The holder of the acquisition lock, or empty. Records that are ACQUIRED without a member were
+    rejected or have used up their deliveries, and wait for `SharePartition.decide`."""
     until_us: int = 0
     """For acquired records, the acquisition lock expires at this time. For available records, the
     delay before their redelivery ends then; 0 means that there is no delay."""
     rejected: bool = False
     isolated: bool = False
-    """This is true if the records are suspected of crashing consumers. Each is then delivered
-    alone, to a member that holds no other record."""
+    """Whether the records are suspected of crashing consumers. Each is then delivered alone, to a
+    member that holds no other record."""
     renewed: bool = False
 
 
 _Part = tuple[int, int, Callable[[_Range], _Range]]
-"""This describes a state change as (first offset, last offset, function). The function takes the
-old state of those records, and returns the new one."""
+"""A change of state: first offset, last offset, and a function from the old state to the new."""
 _TYPES = frozenset(AcknowledgeType)
 _FIRST = attrgetter("first")
 _Records = TypeVar("_Records", _Range, StateBatch)
 
 
 class _Index:
-    """This indexes a share partition's ranges of offsets by delivery state (available, locked, and
-    so on), so that no request has to scan all ranges."""
+    """A window's ranges by delivery state, in sorted lists, so that no request scans them all."""
 
     def __init__(self) -> None:
         self.records = dict.fromkeys(RecordState, 0)
@@ -241,12 +231,9 @@ class _Index:
         self.locked: list[_Range] = []
         self.archiving: list[_Range] = []
         self.deadlines: list[tuple[int, _Range]] = []
-        """This sorted list has a (time, range of offsets) pair for every acquisition lock and
-        redelivery backoff that will expire. The lists `ready`, `locked` and `archiving` are sorted
-        too."""
+        """When each acquisition lock and redelivery backoff expires."""
         self.isolating: set[str] = set()
-        """These are the ids of the members that hold an isolated record: one that is suspected of
-        crashing consumers, and so was delivered alone. No member holds two."""
+        """Ids of the members that hold an isolated record. No member holds two."""
 
     def add(self, each: _Range) -> None:
         self.records[each.state] += each.last + 1 - each.first
@@ -281,8 +268,7 @@ class _Index:
 
 
 class SharePartition:
-    """This tracks the delivery state of the records that one share group has in flight in one
-    partition, which are called its window."""
+    """The window of one share group in one partition: the state of its records in flight."""
 
     def __init__(
         self,
@@ -293,9 +279,7 @@ class SharePartition:
         now_us: int = 0,
         chance: Callable[[], float] = lambda: 0.0,
     ) -> None:
-        """Build the in-memory delivery state from `durable`, which the share coordinator has
-        stored. `chance` returns a random number from 0 to 1, for the jitter of the delay before a
-        failed record is redelivered."""
+        """`chance` returns a random number from 0 to 1, for the jitter of redelivery backoffs."""
         self.limits = limits
         self._chance = chance
         self._traffic = traffic or ShareTraffic()
@@ -306,7 +290,7 @@ class SharePartition:
         cover all offsets from `start` up to `end` without gaps."""
         self._index = _Index()
         self._unwritten: set[tuple[int, int]] = set()
-        """These (first, last) ranges of offsets have changed since the last `take_changes`."""
+        """The (first, last) ranges that have changed since the last `take_changes`."""
         self._undecided: list[tuple[int, int]] = []
         if durable.batches:
             self._extend(durable.batches[-1].last + 1)

@@ -41,9 +41,7 @@ OnSnapshot = Callable[[ErrorCode, ShareSnapshot | None], None]
 
 
 class ShareStateCoordinator(PartitionCoordinator):
-    """This is the share coordinator for one partition of `__share_group_state`. It stores the
-    delivery state of every share partition (one share group in one topic partition) whose key
-    hashes to that partition."""
+    """Stores the share partitions whose keys hash to one partition of `__share_group_state`."""
 
     def __init__(
         self,
@@ -64,21 +62,19 @@ class ShareStateCoordinator(PartitionCoordinator):
           from backup has ever truncated its log, and otherwise 0 (`Rewinds.present_epoch`).
         """
         self.committed: dict[ShareKey, ShareSnapshot] = {}
-        """This has the committed state of each share partition: its last full snapshot, with all
-        later incremental updates applied."""
+        """Each share partition's last full snapshot, with all later updates applied."""
         self._of_group: dict[str, dict[ShareKey, ShareSnapshot]] = {}
-        """This indexes the committed states of share partitions (`committed`) by group id."""
+        """`committed`, by group id."""
         self._pending: dict[ShareKey, ShareSnapshot | None] = {}
-        """This maps each share partition to its latest state that is written but not committed yet
-        (None for a deletion).
+        """Each share partition's latest state that is written but not committed; None for a
+        deletion.
 
         Epochs are checked against these states too. That is safe even if such a write is lost,
         because the newer partition leader that sent it exists all the same.
         """
         self._updates: dict[ShareKey, dict[int, ShareSnapshot]] = {}
-        """This maps each share partition to the incremental updates that the log has for it since
-        its last full snapshot. They are keyed by slot, a number that gives each update its own
-        record key."""
+        """The updates in the log since each share partition's last full snapshot, by
+        `UpdateKey.slot`."""
         self._live_bytes = 0
         self._know_topics = know_topics
         self._remind = remind

@@ -80,7 +80,7 @@ state, its response lists at most this many."""
 
 
 class _State:
-    """This CBOR schema carries a share partition's state between brokers, encoded as in the log."""
+    """The CBOR schema of a share partition's state between brokers, encoded as in the log."""
 
     def pack(self, value: ShareSnapshot) -> object:
         return encode_value(value)
@@ -101,13 +101,11 @@ _ANSWER = tuple_of(error=OneOf(ErrorCode), state=Maybe(_State()))
 
 
 class ShareProgress(NamedTuple):
-    """This shows how far a share group has got in one partition: all offsets before `start` are
-    done."""
+    """How far a share group has got in one partition: all offsets before `start` are done."""
 
     start: int
     done: int
-    """This counts the offsets after the share group's start offset that need no further delivery,
-    for example because they were accepted."""
+    """How many offsets after `start` need no further delivery."""
     leader_epoch: int
 
 
@@ -128,8 +126,7 @@ def name_of(key: ShareKey) -> str:
 
 
 class ShareStateCoordinators(Coordinators[ShareStateCoordinator]):
-    """This keeps a share coordinator for each partition of `__share_group_state` that the broker
-    leads."""
+    """A share coordinator for each partition of `__share_group_state` that the broker leads."""
 
     invalid_id = ErrorCode.INVALID_GROUP_ID
 
@@ -144,8 +141,7 @@ class ShareStateCoordinators(Coordinators[ShareStateCoordinator]):
         self._catch_up = catch_up
         self._rewinds = rewinds
         self.remind: Callable[[ShareKey], None] = lambda key: None
-        """This callback tells a partition's leader that it has dead letters to write. `ShareStates`
-        sets it."""
+        """Tells a partition's leader that it has dead letters to write. `ShareStates` sets it."""
 
     def _make(self, replica: Replica) -> ShareStateCoordinator:
         return ShareStateCoordinator(
@@ -193,8 +189,7 @@ def _read_rewound(
 
 
 class ShareStates:
-    """This is a broker's client for the share coordinators of the whole cluster. It also serves
-    their calls on this broker."""
+    """Calls the share coordinators of the whole cluster, and serves such calls on this broker."""
 
     def __init__(self, rpc: Rpc, leaders: Leaders, coordinators: ShareStateCoordinators) -> None:
         self._rpc = rpc

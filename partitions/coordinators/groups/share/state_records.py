@@ -42,7 +42,7 @@ _OVERHEAD_BYTES = 106 + _SLOT_BYTES
 
 
 class ShareKey(NamedTuple):
-    """This identifies a share partition: one share group's view of one topic partition."""
+    """Identifies a share partition: one share group's view of one topic partition."""
 
     group_id: str
     topic_id: bytes
@@ -50,9 +50,7 @@ class ShareKey(NamedTuple):
 
 
 class UpdateKey(NamedTuple):
-    """This is the record key of an incremental update to a share partition's snapshot. `slot` is a
-    number that differs between the updates of one share partition, so that log compaction keeps
-    them all."""
+    """The key of an incremental update. Each has its own `slot`, so compaction keeps them all."""
 
     group_id: str
     topic_id: bytes
@@ -61,15 +59,12 @@ class UpdateKey(NamedTuple):
 
 
 class ShareSnapshot(NamedTuple):
-    """This is the stored state of one share group in one partition, with the epochs that fence
-    stale writes."""
+    """The stored state of a share partition, with the epochs that fence stale writes."""
 
     state: DurableState
-    """This has the start offset and the records' states. The start is NO_OFFSET until the
-    partition's leader has chosen where the group begins."""
+    """Its start is NO_OFFSET until the partition's leader has chosen where the group begins."""
     done: int = 0
-    """This counts the offsets after the share group's start offset that need no further delivery.
-    The group's lag is computed with it (KIP-1226)."""
+    """How many offsets after the start need no further delivery; for the group's lag (KIP-1226)."""
     state_epoch: int = 0
     """The state epoch rises when an administrator sets the group's offset."""
     leader_epoch: int = NO_EPOCH
@@ -80,8 +75,8 @@ class ShareSnapshot(NamedTuple):
     created_ms: int = 0
     written_ms: int = 0
     deleted: int = 0
-    """This counts the offsets that retention or DeleteRecords removed from the topic partition
-    before the share group had finished them. Kafka has no such field."""
+    """How many offsets retention or DeleteRecords removed before the group had finished them. Kafka
+    has no such field."""
 
     def updated(self, update: ShareSnapshot) -> ShareSnapshot:
         """Return the snapshot that results from applying the incremental `update` to this one."""

@@ -9,39 +9,34 @@ GROUPS_MAX = 1000
 
 
 class ShareTraffic:
-    """These are the metrics of one share group on this broker: how many records were delivered,
-    acknowledged, timed out, given up or deleted. Updating them costs only a few additions per
-    request."""
+    """One share group's record counters on this broker, which cost a few additions per request."""
 
     __slots__ = ("acknowledged", "deleted", "delivered", "given_up", "timed_out")
 
     def __init__(self) -> None:
         self.delivered = 0
-        """This counts deliveries to members, so a redelivered record counts again."""
+        """A redelivered record counts again."""
         self.acknowledged: Counter[int] = Counter()
-        """This counts the acknowledged records by `AcknowledgeType`."""
+        """By `AcknowledgeType`."""
         self.timed_out = 0
-        """This counts the records whose acquisition lock expired."""
+        """Records whose acquisition lock expired."""
         self.given_up = 0
-        """This counts the records that are not delivered again because their last allowed delivery
-        failed."""
+        """Records whose last allowed delivery failed."""
         self.deleted = 0
-        """This counts the offsets that retention or DeleteRecords removed from the log before the
-        group had finished them."""
+        """Offsets that retention or DeleteRecords removed before the group had finished them."""
 
 
 class GroupTraffic:
-    """This holds the record counters of all share groups on one broker."""
+    """The record counters of all share groups on one broker."""
 
     def __init__(self) -> None:
         self.groups: dict[str, ShareTraffic] = {}
         self.others = ShareTraffic()
-        """These catch-all counters are used for further share groups once GROUPS_MAX groups have
-        their own. The acknowledgement counts of deleted groups are added here too."""
+        """Shared by the groups beyond GROUPS_MAX. It also keeps deleted groups'
+        acknowledgements."""
 
     def of(self, group_id: str) -> ShareTraffic:
-        """Return a share group's counters, creating them if necessary. If GROUPS_MAX groups have
-        their own already, return the catch-all counters `others`."""
+        """Return a group's counters, or `others` if GROUPS_MAX groups have their own already."""
         if group_id not in self.groups and len(self.groups) >= GROUPS_MAX:
             return self.others
         return self.groups.setdefault(group_id, ShareTraffic())

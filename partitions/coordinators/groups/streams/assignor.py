@@ -20,12 +20,12 @@ TaskId: TypeAlias = tuple[str, int]
 
 
 class StreamsWorker(NamedTuple):
-    """This is what the sticky assignor knows about one member of a streams group."""
+    """What the assignor knows about one member of a streams group."""
 
     member_id: str
     process_id: str
     tasks: Tasks = frozenset()
-    """This is the member's previous target assignment, which the assignor tries to keep."""
+    """The previous target assignment, which the assignor tries to keep."""
 
 
 def assign_sticky(
@@ -48,8 +48,7 @@ def assign_sticky(
 
 
 class _Fair:
-    """This computes a member's fair share: the most tasks that it should get, so that all members
-    end up with nearly the same number."""
+    """A member's fair share: the `most` tasks that it should get, for an even distribution."""
 
     __slots__ = ("_members", "_tasks", "most")
 
@@ -59,9 +58,7 @@ class _Fair:
         self.most = -(-tasks // members) if members else 0
 
     def got(self, number: int) -> None:
-        """Record that a member has just been given a task, and now has `number` of them. If it has
-        thereby reached the per-member maximum `most`, recompute that maximum from the remaining
-        tasks and members."""
+        """Note that a member now has `number` tasks; if that fills it, share out the rest anew."""
         if number == self.most and self._members > 1:
             self._tasks -= number
             self._members -= 1
@@ -73,10 +70,10 @@ class _Sharing:
         self.tasks: dict[str, set[Task]] = {worker.member_id: set() for worker in workers}
         self._process_of = {worker.member_id: worker.process_id for worker in workers}
         self._members: dict[str, list[tuple[int, str]]] = defaultdict(list)
-        """This maps each process id to a heap of (task count, member id) for its members, to find
-        the least loaded one. A count may be too low until `_least` refreshes it."""
+        """For each process, a heap of its members' (task count, member id). A count may be too low
+        until `_least` refreshes it."""
         self._task_ids: dict[str, set[TaskId]] = {worker.process_id: set() for worker in workers}
-        """This has the tasks assigned to each process so far, in any role."""
+        """Each process's tasks so far, in any role."""
         self._before: dict[TaskRole, dict[TaskId, list[str]]] = {
             role: defaultdict(list) for role in TaskRole
         }

@@ -48,8 +48,7 @@ heartbeat means joining."""
 
 
 class StreamsGroup(AssignedGroup[Instance, StreamsHeartbeat, StreamsAnswer]):
-    """This is one streams group (KIP-1071): its members, its topology, and the assignment of its
-    tasks."""
+    """A streams group (KIP-1071): its members, its topology, and the assignment of its tasks."""
 
     layout = records.LAYOUT
     blank = Instance()
@@ -61,19 +60,16 @@ class StreamsGroup(AssignedGroup[Instance, StreamsHeartbeat, StreamsAnswer]):
         self.topology = Topology()
         self._plan = InternalTopicsPlan()
         self._planned: tuple[Topology, int] | None = None
-        """This is the topology, and the hash of the topics' ids and partition counts, from which
-        the group's tasks and internal topics (`_plan`) were computed. They are computed again when
-        either changes."""
+        """The topology and the topics' hash from which `_plan` was computed; it is stale if either
+        changes."""
         self._assessed = Assessed()
         self._said: dict[str, Assignment] = {}
-        """This has the tasks that each member last reported to own, limited to those that it is
-        allowed to hold."""
+        """The tasks that each member last reported to own, limited to those that it may hold."""
         self._delay_end_us: int | None = None
         """Tasks are not assigned before this time, so that more members can join. None means that
         no initial delay is running."""
         self._stopped_by = ""
-        """This is the id of the member that has requested the whole application to shut down, or
-        empty."""
+        """The id of the member that has asked the whole application to shut down, or empty."""
         self._endpoints = Endpoints()
 
     # --- heartbeats
@@ -318,18 +314,18 @@ class StreamsGroup(AssignedGroup[Instance, StreamsHeartbeat, StreamsAnswer]):
 
 
 class Endpoints:
-    """This keeps the table of which instance of a streams application serves which partitions, for
-    interactive queries. The table has an epoch that rises with each change, and a member that
-    reports another epoch is sent the table again."""
+    """The table of which instance serves interactive queries for which partitions.
+
+    Its epoch rises with each change, and a member that reports another epoch is sent the table
+    again.
+    """
 
     def __init__(self) -> None:
         self.epoch = 0
         self._located: tuple[Located, ...] | None = None
 
     def changed(self) -> None:
-        """Invalidate the cached table of which application instance serves which partitions, and
-        raise its epoch so that members get it again. Call this when an instance with an endpoint
-        was added, removed or given other tasks."""
+        """Invalidate the table: an instance with an endpoint came, left or got other tasks."""
         self.epoch += 1
         self._located = None
 

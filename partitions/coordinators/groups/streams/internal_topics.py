@@ -24,16 +24,14 @@ SHOWN: Final = 5
 
 
 class InternalTopicsPlan(NamedTuple):
-    """This is the result of checking a streams topology against the existing topics: the number of
-    tasks of each subtopology, or why tasks cannot be assigned yet. It stays valid until the
-    topology or its topics change."""
+    """The result of checking a topology against the existing topics; valid until either changes."""
 
     tasks: Mapping[str, int] = {}
-    """This has the number of tasks of each subtopology."""
+    """The number of tasks of each subtopology."""
     missing: tuple[InternalTopic, ...] = ()
-    """These internal topics must be created before tasks can be assigned."""
+    """Topics to create before tasks can be assigned."""
     problem: StreamsStatus | None = None
-    """This status tells members why no tasks can be assigned. It is None if they can."""
+    """Why no tasks can be assigned; None if they can."""
 
 
 class _Unusable(Exception):

@@ -37,15 +37,12 @@ them from 1."""
 
 
 class Assessed(NamedTuple):
-    """This records the topology epoch and the assignor settings with which a streams group's
-    current epoch began. If either changes, the group needs a new assignment, and begins a new
-    epoch."""
+    """The topology epoch and assignor settings of a group epoch. A change begins a new epoch."""
 
     topology_epoch: int = -1
-    """This is the epoch (version number) of the application's topology, or -1 if topics that the
-    topology needs were missing or had the wrong number of partitions."""
+    """-1 if topics that the topology needs were missing, or had the wrong number of partitions."""
     configs: tuple[Pair, ...] = ()
-    """These are the assignor's settings as (name, value) pairs, such as num.standby.replicas."""
+    """The assignor's settings as (name, value), such as num.standby.replicas."""
 
 
 def _stored_pairs(pairs: Iterable[Pair]) -> list[schema.Pair]:

@@ -13,8 +13,7 @@ from raftlog.only_reads import only_reads
 
 
 class StatusCode(IntEnum):
-    """These are Kafka's codes for the conditions that a heartbeat response reports about a streams
-    group."""
+    """Kafka's codes for the conditions that a heartbeat response reports."""
 
     STALE_TOPOLOGY = 0
     MISSING_SOURCE_TOPICS = 1
@@ -35,15 +34,14 @@ Endpoint = tuple[str, int]
 
 @dataclass(frozen=True, slots=True)
 class Instance(Subscription):
-    """This is what a streams group's member has reported about itself, and about the application
-    instance in which it runs."""
+    """What a member has reported about itself, and about its application instance."""
 
     process_id: str = ""
     """Members with the same process id run in one process, and share its state directory."""
     topology_epoch: int = -1
     endpoint: Endpoint | None = None
     tags: tuple[tuple[str, str], ...] = ()
-    """These are the member's `client.tag.*` settings, as sorted (name, value) pairs."""
+    """The `client.tag.*` settings, as sorted (name, value) pairs."""
 
     @property
     @only_reads
@@ -56,17 +54,14 @@ class Instance(Subscription):
 
 @dataclass(frozen=True, slots=True)
 class StreamsHeartbeat(MemberHeartbeat):
-    """This is a StreamsGroupHeartbeat request. Its inherited field `owned` has the tasks that the
-    member runs, instead of partitions. A field is None if it has not changed since the member's
-    last heartbeat."""
+    """A StreamsGroupHeartbeat request; None means unchanged. `owned` has tasks, not partitions."""
 
     topology: Topology | None = None
     """A member sends the application's topology only when it joins."""
     process_id: str | None = None
     endpoint: Endpoint | None = None
     endpoints_epoch: int = 0
-    """This is the epoch (version number) of the last table that the member has received of which
-    application instance serves interactive queries for which partitions."""
+    """The epoch of the last table of endpoints (`group.Endpoints`) that the member has received."""
     tags: tuple[tuple[str, str], ...] | None = None
     shuts_down: bool = False
     """The member requests that all instances of the application shut down."""
@@ -98,8 +93,7 @@ class StreamsHeartbeat(MemberHeartbeat):
 
 
 class Located(NamedTuple):
-    """This lists, by topic, the partitions whose state can be queried at one endpoint of a streams
-    application."""
+    """The partitions whose state can be queried at one endpoint, by topic."""
 
     endpoint: Endpoint
     active: dict[str, list[int]]
@@ -108,12 +102,11 @@ class Located(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class StreamsAnswer(HeartbeatAnswer):
-    """This is the coordinator's response to a StreamsGroupHeartbeat."""
+    """A StreamsGroupHeartbeat response."""
 
     statuses: tuple[StreamsStatus, ...] = ()
     endpoints_epoch: int = 0
     endpoints: tuple[Located, ...] | None = None
-    """This lists, for each application instance's host and port, the partitions for which it serves
-    interactive queries. It is None if the member already has the current list."""
+    """None if the member already has the current table."""
     missing: tuple[InternalTopic, ...] = ()
     """The caller should create these internal topics, which the topology needs."""

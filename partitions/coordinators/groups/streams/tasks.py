@@ -23,17 +23,14 @@ class TaskRole(IntEnum):
 
 
 class SubtopologyRole(NamedTuple):
-    """This pairs a subtopology's name with the role (active, standby or warm-up) in which a member
-    runs its tasks. Streams assignments are sets of (this pair, partition), just as consumer
-    assignments are sets of (topic id, partition)."""
+    """What takes the place of a topic id in a streams assignment: a subtopology in a role."""
 
     role: TaskRole
     subtopology: str
 
 
 Task: TypeAlias = tuple[SubtopologyRole, int]
-"""This is one Kafka Streams task in a member's assignment: ((role, subtopology name), partition
-number). The role is active, standby or warm-up."""
+"""A task in a member's assignment; the number is its partition."""
 Tasks: TypeAlias = frozenset[Task]
 
 

@@ -14,8 +14,7 @@ NUMBER_BYTES."""
 
 
 class InternalTopic(NamedTuple):
-    """This is a repartition or changelog topic, which the broker creates for a streams
-    application."""
+    """A repartition or changelog topic, which the broker creates for the application."""
 
     name: str
     partitions: int = 0
@@ -26,9 +25,10 @@ class InternalTopic(NamedTuple):
 
 
 class Copartitioned(NamedTuple):
-    """This is a set of a subtopology's input topics that must have equal partition counts. The
-    numbers are indexes: those in `source_topics` point into `Subtopology.source_topics`, and
-    likewise for the other two fields."""
+    """Input topics of a subtopology that must have equal partition counts.
+
+    Each field has indexes into the `Subtopology` field of the same name.
+    """
 
     source_topics: tuple[int, ...] = ()
     source_patterns: tuple[int, ...] = ()
@@ -36,16 +36,15 @@ class Copartitioned(NamedTuple):
 
 
 class Subtopology(NamedTuple):
-    """A subtopology is a connected part of a streams application. Its task n processes partition n
-    of all its sources."""
+    """A connected part of an application. Its task n processes partition n of all its sources."""
 
     name: str
     source_topics: tuple[str, ...] = ()
     source_patterns: tuple[str, ...] = ()
-    """These are regular expressions for source topics. The field exists only because Kafka's record
-    format has it: no release of Kafka accepts a topology that uses them."""
+    """Regular expressions for source topics. Kafka's record format has the field, but no release of
+    Kafka accepts a topology that uses it."""
     changelogs: tuple[InternalTopic, ...] = ()
-    """These topics back up the subtopology's state stores."""
+    """The topics that back up the state stores."""
     repartition_sinks: tuple[str, ...] = ()
     """The subtopology writes these internal topics for other subtopologies to read."""
     repartition_sources: tuple[InternalTopic, ...] = ()
@@ -74,11 +73,11 @@ class Subtopology(NamedTuple):
 
 
 class Topology(NamedTuple):
-    """This describes a whole streams application, as its members send it when they join."""
+    """A whole streams application, as its members describe it when they join."""
 
     epoch: int = -1
     subtopologies: tuple[Subtopology, ...] = ()
-    """The subtopologies are sorted by name, so that equal topologies compare equal."""
+    """Sorted by name, so that equal topologies compare equal."""
 
     @property
     @only_reads
@@ -88,8 +87,7 @@ class Topology(NamedTuple):
     @property
     @only_reads
     def size(self) -> int:
-        """Estimate the bytes that the topology takes in memory, which is more than in its
-        record."""
+        """Estimate the topology's bytes in memory, which are more than in its record."""
         size = 0
         for part in self.subtopologies:
             internal = list(part.internal_topics)
