@@ -1,4 +1,4 @@
-"""This package has the embedded key-value store, and the metadata of a Kafka cluster.
+"""The embedded key-value store, and the metadata of a Kafka cluster.
 
 The store is small, replicated and linearizable, and runs inside the process of the program that
 uses it. Programs import this package as `quorate.store`, and `docs/embed/store.md` is the guide.

@@ -1,4 +1,4 @@
-"""This module is the key-value store's API for programs that use asyncio.
+"""The key-value store's API for asyncio.
 
     from quorate.store import aio
 
@@ -93,8 +93,10 @@ def _call(
 
 
 class _Cancellation:
-    """This lets the store's thread cancel an asyncio task whose lease is lost, but only while the
-    task is still inside the `async with` block that holds the lease."""
+    """Cancels an asyncio task whose lease is lost, from the store's thread.
+
+    It does so only while the task is still inside the `async with` block that holds the lease.
+    """
 
     def __init__(self) -> None:
         task = asyncio.current_task()
@@ -156,7 +158,7 @@ def _block(
 
 
 class Store:
-    """This is a replicated key-value store for asyncio. `open` and `connect` create it."""
+    """A replicated key-value store for asyncio, from `open` or `connect`."""
 
     def __init__(self, thread: StoreThread) -> None:
         self.thread = thread
@@ -214,7 +216,7 @@ class Store:
 
 
 class Events:
-    """This asynchronous iterator yields the changes that `Store.watch` observes."""
+    """The changes that `Store.watch` observes, for `async for`."""
 
     def __init__(self, following: EventReader) -> None:
         self._following = following

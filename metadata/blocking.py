@@ -1,5 +1,5 @@
-"""This module is the key-value store's API for programs without an event loop, such as scripts and
-Flask applications.
+"""The key-value store's API for programs without an event loop, such as scripts and Flask
+applications.
 
     from quorate.store import blocking
 
@@ -65,8 +65,9 @@ def connect(*addresses: str, **options: Unpack[ConnectOptions]) -> Store:
 
 
 class Held(Generic[T_co]):
-    """This wraps the lease, lock or leadership that a `with` block holds. The wrapped object is the
-    attribute `it`, whose own attributes are available here too.
+    """The lease, lock or leadership that a `with` block holds.
+
+    The wrapped object is `it`, whose attributes are available here too.
 
     A thread cannot be cancelled when its lease is lost, so call `check` before critical operations.
     """
@@ -186,8 +187,7 @@ def _block(
 
 
 class Store:
-    """This is a replicated key-value store with blocking calls. Call `close` when you are done with
-    it, or use it in a `with` statement."""
+    """A replicated key-value store with blocking calls. `close` it, or use it in `with`."""
 
     def __init__(self, opener: Opener, cancel: threading.Event | None = None) -> None:
         self.thread = thread = StoreThread(opener)
@@ -287,8 +287,7 @@ class Store:
 
 
 class Events:
-    """This iterator yields the changes that `Store.watch` observes. Only one thread may use it at a
-    time."""
+    """The changes that `Store.watch` observes. Only one thread may iterate at a time."""
 
     def __init__(self, following: EventReader, timeout: float | None = None) -> None:
         self._following = following

@@ -1,5 +1,5 @@
-"""This module maps names that `metadata` once exported to the modules that have them now. Using a
-former name still works, and gives a warning."""
+"""The names that `metadata` once exported, and where they are now. They still work, with a
+warning."""
 
 from __future__ import annotations
 
@@ -22,8 +22,10 @@ HOMES = {
 
 
 class MetadataMachine:
-    """This deprecated class applies entries of the metadata log to an in-memory image of the
-    cluster's metadata. Use `metadata.cluster.machine.MetadataStateMachine` instead."""
+    """Applies entries of the metadata log to an image in memory.
+
+    Deprecated: use `metadata.cluster.machine.MetadataStateMachine`.
+    """
 
     def __init__(self, image: MetadataImage | None = None) -> None:
         from metadata.cluster.image import EMPTY_IMAGE

@@ -1,4 +1,4 @@
-"""This module implements remote calls between nodes, on top of the engine's application frames.
+"""Remote calls between nodes, on top of the engine's application frames.
 
 A frame is one byte for its kind (request, reply or notice) and a CBOR list. A number matches each
 reply to its request. Every call has a deadline, and the number of pending calls is bounded. Nothing
@@ -40,10 +40,9 @@ transaction needs more than 100 levels."""
 UNSUPPORTED = "UNSUPPORTED_VERSION"
 INVALID_REQUEST = "INVALID_REQUEST"
 UNREACHABLE = "UNREACHABLE"
-"""This error means that no answer arrived. The operation may or may not have been applied."""
+"""No answer arrived. The operation may or may not have been applied."""
 UNREADABLE = "UNREADABLE"
-"""This error means that the answer was malformed or too large. The operation may or may not have
-been applied."""
+"""The answer was malformed or too large. The operation may or may not have been applied."""
 
 TEXT = Text(FRAME_BYTES_MAX)
 _NUMBER = Int(0)
@@ -53,8 +52,7 @@ _NOTICE = tuple_of(topic=TEXT, body=ANYTHING)
 
 
 class RpcAnswer(NamedTuple):
-    """This is the result of a call. On success, `error` is None. Otherwise it is the name of an
-    error code, and `message` explains it."""
+    """The result of a call: a value, or the name of an error code with a message."""
 
     value: Any = None
     error: str | None = None
@@ -78,7 +76,7 @@ class _Call(NamedTuple):
 
 
 class Rpc:
-    """This sends calls to other nodes, and dispatches their calls to handlers."""
+    """Sends calls to other nodes, and dispatches their calls to handlers."""
 
     def __init__(
         self, reactor: Reactor, me: ReplicaId, send: Send, send_later: Send | None = None

@@ -1,4 +1,4 @@
-"""This module is a driver for tooz, OpenStack's library for groups, locks and elections.
+"""A driver for tooz, OpenStack's library for groups, locks and elections.
 
     tooz.coordination.get_coordinator("quorate://10.0.0.1:7001,10.0.0.2:7001", b"me")
 
@@ -60,7 +60,7 @@ def translated() -> Iterator[None]:
 
 
 class Block(Generic[T]):
-    """This keeps a `with` block of the store open across calls, as tooz's API requires."""
+    """Keeps a `with` block of the store open across calls, as tooz's API requires."""
 
     def __init__(self, block: AbstractContextManager[blocking.Held[T]]) -> None:
         self._block = block
@@ -74,7 +74,7 @@ class Block(Generic[T]):
 
 
 class Lock(locking.Lock):
-    """This is a tooz lock, built on `quorate.store.Store.lock`. Any thread may release it."""
+    """A tooz lock on `quorate.store.Store.lock`. Any thread may release it."""
 
     def __init__(self, name: bytes, store: blocking.Store, ttl: int) -> None:
         super().__init__(name)
@@ -141,8 +141,7 @@ class Lock(locking.Lock):
 
 
 class Driver(coordination.CoordinationDriverCachedRunWatchers):
-    """This is a tooz coordinator. It has one connection to the store, and one lease for all its
-    group memberships."""
+    """A tooz coordinator, with one connection and one lease for all its group memberships."""
 
     CHARACTERISTICS = (
         coordination.Characteristics.NON_TIMEOUT_BASED,
@@ -169,7 +168,7 @@ class Driver(coordination.CoordinationDriverCachedRunWatchers):
         self._lock_ttl = ceil(_seconds(chosen, "lock_timeout", ttl))
         self._store: blocking.Store
         self._worker: ThreadPoolExecutor
-        """This runs operations in order in the background, so that calls return immediately."""
+        """Runs operations in order in the background, so that calls return at once."""
         self._membership: Block[Any]
         self._leads: dict[bytes, Block[Any]] = {}
 

@@ -118,8 +118,8 @@ class Row(NamedTuple):
     type: type[Any]
     fields: tuple[tuple[str, CborSchema], ...]
     make: Callable[..., r.Record] | None = None
-    """This function builds today's record from the decoded fields of an older version. If it is
-    None, the record's class is called with the fields."""
+    """Builds today's record from the fields of an older version; None to call the record's
+    class."""
 
 
 _FENCING = (("node", NODE), ("epoch", EPOCH))
@@ -249,7 +249,7 @@ _BY_TYPE: dict[type[Any], _Coder] = {
     row.type: _coder(row) for row in sorted(ROWS, key=lambda row: row.version)
 }
 _SETS_LEVEL = re.compile(rb"\x82\x01(?:[\x81-\x97]|\x98.|\x99..)\x83[\x01\x02]", re.DOTALL)
-"""This matches an entry that begins with ClusterCreated or FeatureLevelSet. These two records never
+"""The start of an entry that begins with ClusterCreated or FeatureLevelSet. These two records never
 appear later in an entry."""
 _CODES = {row.code: row.type.__name__ for row in ROWS}
 

@@ -51,18 +51,15 @@ if TYPE_CHECKING:  # Commands need only the constants, and start sooner without 
     from metadata.cluster.image.state import MetadataImage
 
 LEVEL_FEATURE: Final = "quorate.version"
-"""This is the name of the feature, as in Kafka's UpdateFeatures API, whose level is the cluster's
-feature level. It plays the role of Kafka's `metadata.version`."""
+"""The name of the cluster's feature level in Kafka's UpdateFeatures API."""
 LEVEL_MIN: Final = 1
 LEVEL_MAX: Final = 10
-"""This is the highest feature level that this release supports. New clusters start at it."""
+"""The highest level that this release supports. New clusters start at it."""
 FEATURES: Final = (FeatureRange(LEVEL_FEATURE, LEVEL_MIN, LEVEL_MAX),)
-"""This is the range of feature levels that this release supports, as brokers announce it when they
-register."""
+"""What a broker of this release announces when it registers."""
 FORMER_FEATURES: Final = (FeatureRange(LEVEL_FEATURE, 1, 1),)
-"""This range has only feature level 1. It is assumed for brokers that register without naming their
-levels, as releases of level 1 do, and for brokers that leave their peer port unprotected as those
-releases did."""
+"""Assumed for brokers that register without naming their levels, as releases of level 1 do, and for
+brokers that leave their peer port unprotected, as those releases did."""
 
 COMPACTION: Final = 2
 REASSIGNMENTS: Final = 2

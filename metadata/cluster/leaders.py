@@ -22,7 +22,7 @@ ROWS_PER_MESSAGE_MAX = 4096
 """One message between brokers has the leaders of at most this many partitions. The rest follow in
 later messages."""
 NOBODY = -1
-"""This node id means that the term's leader has resigned."""
+"""In place of a node id: the term's leader has resigned."""
 _NODE_MAX = 2**31 - 1
 _GROUP_MAX = 2**63 - 1
 

@@ -35,8 +35,7 @@ class MetadataStateMachine:
         self._image = EMPTY_IMAGE
         self._watchers: list[Watcher] = []
         self.before_level: Callable[[int], None] = lambda level: None
-        """This callback is called with the new feature level when the cluster's level changes,
-        before any other code can see metadata with that level."""
+        """Called with a new feature level, before any other code can see metadata of that level."""
 
     @property
     def image(self) -> MetadataImage:

@@ -20,8 +20,7 @@ from raftlog.types import ReplicaId
 
 
 class AdvertisedListener(NamedTuple):
-    """One advertised address of a broker, as that listener's clients get it in Metadata
-    responses."""
+    """One address of a broker, as that listener's clients get it in Metadata responses."""
 
     name: str
     host: str
@@ -39,8 +38,10 @@ class ConfigResourceType(IntEnum):
 
 
 class ConfigResource(NamedTuple):
-    """Identifies whose settings are meant. The name is a topic's name, a group's id, a node id in
-    decimal, or "" for all brokers."""
+    """Whose settings are meant.
+
+    The name is a topic's name, a group's id, a node id in decimal, or "" for all brokers.
+    """
 
     type: ConfigResourceType
     name: str
@@ -56,21 +57,22 @@ class ClusterCreated:
 
 @dataclass(frozen=True, slots=True)
 class FeatureLevelSet:
-    """From this record on, brokers may use the formats of `feature_level`. The level never
-    falls."""
+    """From here on, brokers may use the formats of `feature_level`. The level never falls."""
 
     feature_level: int
 
 
 @dataclass(frozen=True, slots=True)
 class BrokerRegistered:
-    """A broker's process has registered, and starts fenced. This replaces any earlier registration
-    of the node."""
+    """A broker's process has registered, and starts fenced.
+
+    This replaces any earlier registration of the node.
+    """
 
     node: int
     directory: bytes
-    """This is the 16-byte id of the broker's data directory. Together with the node id, it
-    identifies the broker's replicas in Raft (`ReplicaId`)."""
+    """The 16-byte id of the broker's data directory. Together with the node id, it identifies the
+    broker's replicas in Raft (`ReplicaId`)."""
     incarnation: bytes
     """16 random bytes, new with every start of the process."""
     listeners: tuple[AdvertisedListener, ...]
@@ -80,14 +82,16 @@ class BrokerRegistered:
     rack: str | None
     features: tuple[FeatureRange, ...]
     epoch: int
-    """The broker epoch is unique in the cluster and only rises. It fences the requests of the
-    node's earlier processes."""
+    """Unique in the cluster, and only rising. It fences the requests of the node's earlier
+    processes."""
 
 
 @dataclass(frozen=True, slots=True)
 class BrokerFenced:
-    """The broker is considered down, usually because its heartbeats stopped. It only gets new
-    replicas that the live brokers cannot take."""
+    """The broker is considered down, usually because its heartbeats stopped.
+
+    It only gets new replicas that the live brokers cannot take.
+    """
 
     node: int
     epoch: int
@@ -110,8 +114,7 @@ class BrokerRemoved:
 
 
 class StoppingBroker(NamedTuple):
-    """Identifies a broker's process that may shut down, because it holds the cluster-wide lock for
-    stopping (see `StopReserved`)."""
+    """A broker's process that may shut down, because it holds the stop reservation."""
 
     node: int
     incarnation: bytes
@@ -119,15 +122,14 @@ class StoppingBroker(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class StopReserved:
-    """Grants or releases the stop reservation: a cluster-wide lock that lets only one container
-    shut down at a time.
+    """Grants or releases the cluster-wide lock that lets one container shut down at a time.
 
     `holders` are the brokers that run in that container. If it is empty, the lock is free.
     """
 
     number: int = 0
-    """This is the version of the lock for shutting down. It rises with every grant, renewal and
-    release, so that a request that is based on an older state can be refused."""
+    """The lock's version. It rises with every grant, renewal and release, so that a request that is
+    based on an older state can be refused."""
     holders: tuple[StoppingBroker, ...] = ()
 
 
@@ -144,8 +146,7 @@ class VotersSet:
 
 @dataclass(frozen=True, slots=True)
 class StoreFoundersSet:
-    """Records the initial voters of the embedded key-value store's Raft group. Once there are some,
-    they never change.
+    """The initial voters of the key-value store's group. Once there are some, they never change.
 
     A new cluster records an empty tuple. That distinguishes it from a cluster of an earlier
     release, which may have a store without any such record.
@@ -156,11 +157,10 @@ class StoreFoundersSet:
 
 @dataclass(frozen=True, slots=True)
 class TopicCreated:
-    """A topic was created, still without partitions. Its PartitionAssigned records follow in the
-    same entry."""
+    """A topic was created. Its PartitionAssigned records follow in the same entry."""
 
     topic_id: bytes
-    """The id is 16 random bytes, and is never reused."""
+    """16 random bytes, never reused."""
     name: str
 
 
@@ -173,8 +173,7 @@ class TopicDeleted:
 
 @dataclass(frozen=True, slots=True)
 class RemoteTopicSet:
-    """Records that a topic may have objects in the object store or, if not `exists`, that it has
-    none left.
+    """A topic may have objects in the object store or, if not `exists`, has none left.
 
     Only snapshots have this record with `exists` true. In the log, the record that sets
     `remote.storage.enable=true` has the same effect.
@@ -194,24 +193,22 @@ class OwnerTokenSet:
     """
 
     generation: int
-    """This counts the changes of ownership of the cluster's folder in the object store. It rises
-    when this cluster takes the folder over from another cluster, such as the one that it was copied
-    from."""
+    """The number of changes of ownership of the cluster's folder in the object store. It rises when
+    this cluster takes the folder over from another, such as the one that it was copied from."""
     number: int
     token: bytes
-    """These 16 random bytes are also written to the object store, and renewed regularly. A cluster
+    """16 random bytes that are also written to the object store, and renewed regularly. A cluster
     that knows the stored token owns the folder there, and a copy of the cluster soon does not."""
     previous: bytes | None
-    """This is the ownership token that the new one replaces, or None. The object store still has it
-    until the new token is written there."""
+    """The token that this one replaces, if any. The object store still has it until the new token
+    is written there."""
     url: str
     recovery: str
-    """This is the recovery id from the controller's `meta.properties`, which a forced recovery or a
-    restore changes. If it has changed since the last token, the cluster writes nothing to the
-    object store until an operator takes over."""
+    """The recovery id from the controller's `meta.properties`, which a forced recovery or a restore
+    changes. If it has changed since the last token, the cluster writes nothing to the object store
+    until an operator takes over."""
     interval_ms: int
-    """The controller renews the token that proves ownership of the object store's folder at this
-    interval."""
+    """How often the controller renews the token."""
     may_remove: bool
     """True once the cluster may delete objects from the object store. After a start it waits some
     minutes, in case it is a copy of a cluster that still runs and owns them."""
@@ -228,7 +225,7 @@ class PartitionAssigned:
     topic_id: bytes
     partition: int
     group: int
-    """This is the id of the partition's Raft group. Ids only rise, and are never reused."""
+    """The id of the partition's Raft group. Ids only rise, and are never reused."""
     replicas: tuple[ReplicaId, ...]
     """Preferred leader first; the rest in order of placement."""
     assignment_epoch: int
@@ -246,16 +243,18 @@ class PartitionHistory:
     topic_id: bytes
     partition: int
     assignment_epoch: int
-    """This must equal the `assignment_epoch` of the partition's latest PartitionAssigned record,
-    which rises with every reassignment."""
+    """Must equal that of the partition's latest PartitionAssigned, which rises with every
+    reassignment."""
     former: tuple[ReplicaId, ...]
     settled_term: int
 
 
 @dataclass(frozen=True, slots=True)
 class PartitionRecreated:
-    """Records that a partition starts again, empty, because its only replica was lost. Its new Raft
-    group begins in the term `first_term`."""
+    """A partition starts again, empty, because its only replica was lost.
+
+    Its new Raft group begins in the term `first_term`.
+    """
 
     topic_id: bytes
     partition: int
@@ -263,8 +262,7 @@ class PartitionRecreated:
 
 
 class OperationKind(IntEnum):
-    """The kinds of pending operations, which are goals that the controller reaches in many
-    steps."""
+    """The kinds of pending operations: goals that the controller reaches in many steps."""
 
     DECOMMISSION = 1
     """The broker must give up all its replicas and its vote."""
@@ -275,31 +273,27 @@ class OperationKind(IntEnum):
     (`quorate broker re-replicate`). Do not rename this member: clients get its name as the kind of
     the operation."""
     REPLICAS = 4
-    """This operation moves one partition to a given list of brokers, for example to restore its
-    replication factor after a damaged replica was deleted. Having one also shows that the
-    controller, and not an operator, started the partition's move."""
+    """Moves one partition to a given list of brokers, for example to restore its replication factor
+    after a damaged replica was deleted. Having one also shows that the controller, and not an
+    operator, started the partition's move."""
 
 
 OperationKey = tuple[OperationKind, int]
-"""This identifies a long-running operation by its kind and by what it applies to: a broker's node
-id or, for REPLICAS, a partition's Raft group id."""
+"""A pending operation's kind, and its broker's node id or, for REPLICAS, its Raft group id."""
 
 
 @dataclass(frozen=True, slots=True)
 class WishSet:
-    """Starts or changes a long-running operation of the controller, such as decommissioning a
-    broker, or ends it if `nodes` is None.
+    """Starts or changes a pending operation, or ends it if `nodes` is None.
 
-    Such operations were once called wishes. The class keeps that name because `quorate log dump`
-    prints it.
+    The class keeps its released name because `quorate log dump` prints it.
     """
 
     kind: OperationKind
     subject: int
-    """The subject is a broker's node id or, for REPLICAS, the id of the partition's Raft group."""
+    """A broker's node id or, for REPLICAS, the id of the partition's Raft group."""
     nodes: tuple[int, ...] | None
-    """These are the partition's wanted brokers for REPLICAS, and the broker's successor for
-    REPLACE."""
+    """The partition's wanted brokers for REPLICAS, and the broker's successor for REPLACE."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -362,7 +356,7 @@ class QuotaSet:
     entity: QuotaEntity
     key: str
     value: str | None
-    """The value is a decimal number as text, because the log's encoding has no floats."""
+    """A decimal number as text, because the log's encoding has no floats."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -39,7 +39,7 @@ class ScramMechanism(IntEnum):
 NUMBERS: Final = frozenset(ScramMechanism)
 BY_TITLE: Final = {mechanism.title: mechanism for mechanism in ScramMechanism}
 NOBODY: Final = ("*", 0)
-"""This is the key of a placeholder credential, which is created with the first user.
+"""The key of a placeholder credential, which is created with the first user.
 
 Brokers derive the fake salts of unknown users from its secret, so all brokers send the same ones.
 """

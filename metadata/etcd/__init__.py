@@ -1,4 +1,4 @@
-"""This package implements etcd's v3 API, so that programs written for etcd can use the store.
+"""etcd's v3 API, so that programs written for etcd can use the store.
 
 - `messages` has the requests and responses.
 - `call` is the interface between transports and services, and `errors` has etcd's errors.

@@ -1,4 +1,4 @@
-"""This module keeps etcd's alarms, which a full member or a client raises.
+"""etcd's alarms, which a full member or a client raises.
 
 Clients' alarms are kept in the memory of the members until they are disarmed. A CORRUPT alarm
 refuses all writes of keys and leases over etcd's API. A NOSPACE alarm refuses only the writes that
@@ -35,7 +35,7 @@ Alarm = tuple[int, int]
 
 
 class Alarms:
-    """This holds the alarms that one member knows, and exchanges them with the other members."""
+    """The alarms that one member knows, and exchanges with the others."""
 
     def __init__(self, member: StoreMember, own_id: int) -> None:
         self._member = member

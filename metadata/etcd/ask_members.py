@@ -1,4 +1,4 @@
-"""This module sends the same request to all reachable members of a store."""
+"""Sends one request to all reachable members of a store."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module defines a client's call, which a transport (`grpc`, `gateway`) passes to a service.
+"""A client's call, which a transport (`grpc`, `gateway`) passes to a service.
 
 A service is a function that gets the call and a request. It answers at once or later, always on the
 loop's thread.
@@ -41,7 +41,7 @@ _ROOT: Final = RequiredAccess.ROOT
 
 
 def _nothing() -> None:
-    """Do nothing. This is the default of a call's callbacks."""
+    """Stand in for a callback that nobody has set."""
 
 
 def _raise(error: Exception) -> bool:
@@ -49,7 +49,7 @@ def _raise(error: Exception) -> bool:
 
 
 class EtcdCall(ABC):
-    """This is one call of an etcd client. Each transport implements the abstract methods."""
+    """One call of an etcd client. Each transport implements the abstract methods."""
 
     __slots__ = (
         "common_name",
@@ -67,29 +67,29 @@ class EtcdCall(ABC):
 
     def __init__(self) -> None:
         self.ended = False
-        """This is true once `end` was called, or the client has cancelled or disconnected.
-        Responses are dropped from then on."""
+        """True once `end` was called, or the client has cancelled or disconnected. Responses are
+        dropped from then on."""
         self.on_ended: Callable[[], None] = _nothing
-        """This runs once when the call ends for any reason, so that resources can be freed."""
+        """Called once when the call ends, for whatever reason."""
         self.on_last_request: Callable[[], None] = _nothing
-        """This runs when the client of a stream has sent its last request."""
+        """Called when the client of a stream has sent its last request."""
         self.on_drained: Callable[[], None] = _nothing
-        """This runs when `queued_bytes` has returned to 0."""
+        """Called when `queued_bytes` has returned to 0."""
         self.requires_leader = False
         """If this is true, the client wants an error instead of silence while no member leads."""
         self.state: Any = None
         """The service keeps its state for a stream here, from the first request on."""
         self.token = b""
         self.common_name = ""
-        """This is the common name in the client's TLS certificate, or empty."""
+        """From the client's TLS certificate; empty without one."""
         self.user: RequestUser | None = None
-        """This caches the user that the token or the certificate identifies, once it is needed."""
+        """The user that the token or the certificate identifies, cached at first use."""
         self.need = _ROOT
         """The caller needs this level of access for the call's method."""
         self.contain: Callable[[Exception], bool] = _raise
-        """This callback reports an unexpected exception of the call, under the name of its gRPC
-        method (`Boundary.contain`). It returns True if the process survives the exception, so that
-        only this call has to fail."""
+        """Reports an unexpected exception under the name of the gRPC method (`Boundary.contain`).
+        It returns True if the process survives the exception, so that only this call has to
+        fail."""
 
     @abstractmethod
     def send(self, response: Any) -> None:
@@ -143,7 +143,7 @@ Serve = Callable[[EtcdCall, Any], None]
 
 
 class Method(NamedTuple):
-    """This describes one method of etcd's API: its paths, its request type and its handler."""
+    """One method of etcd's API: its gRPC path, JSON routes, request type and handler."""
 
     path: str
     """gRPC clients call the method by this path, such as /etcdserverpb.KV/Range."""
@@ -152,7 +152,7 @@ class Method(NamedTuple):
     request: Any
     """The method's requests are instances of this class from `messages`."""
     serve: Serve
-    """This handler is called with each request."""
+    """Called with each request."""
     many_requests: bool = False
     """If this is true, the client may stream several requests in one call."""
     many_responses: bool = False

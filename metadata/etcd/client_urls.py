@@ -1,4 +1,4 @@
-"""This module finds the URLs at which the store's members serve etcd's clients.
+"""Finds the URLs at which the store's members serve etcd's clients.
 
 Clients connect to the URLs that MemberList returns. Each member knows only its own URL, and asks
 the other members for theirs.
@@ -21,7 +21,7 @@ URL: Final = Text(URL_CHARACTERS_MAX)
 
 
 class ClientUrls:
-    """This caches the client URLs that one member has learned from the others."""
+    """The client URLs that one member has learned from the others."""
 
     def __init__(self, member: StoreMember, own: str) -> None:
         self._member = member

@@ -1,4 +1,4 @@
-"""This module has etcd's error codes and texts. They must match etcd's: clients compare them."""
+"""etcd's error codes and texts. They must match etcd's, because clients compare them."""
 
 from __future__ import annotations
 

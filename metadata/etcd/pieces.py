@@ -1,4 +1,4 @@
-"""This module encodes responses of any size piece by piece, as fast as the client reads them."""
+"""Encodes responses of any size piece by piece, as fast as the client reads them."""
 
 from __future__ import annotations
 
@@ -11,8 +11,10 @@ _LENGTH_DELIMITED = 2
 
 
 class Large:
-    """This represents a protobuf message that is too large to build in memory at once. It consists
-    of a small `message`, and further `fields` whose items are produced while they are encoded.
+    """A protobuf message that is too large to build in memory at once.
+
+    It consists of a small `message`, and further `fields` whose items are produced while they are
+    encoded.
 
     Each field is a name and an iterable of items. An item is a message, another `Large`, or a
     memoryview for a field of bytes. An item None adds nothing, and lets the encoder pause for other
@@ -25,11 +27,11 @@ class Large:
         self.message = message
         self.fields = fields
         self.size: int | None = None
-        """This caches the size of the message's protobuf encoding, once it has been counted."""
+        """The size of the protobuf encoding, once it has been counted."""
 
 
 class Mapped:
-    """This is like `map`, but can be iterated several times; each time makes the items anew."""
+    """Like `map`, but can be iterated several times; each time makes the items anew."""
 
     def __init__(self, make: Callable[[Any], Any], source: Iterable[Any]) -> None:
         self._make = make

@@ -1,4 +1,4 @@
-"""This module saves a store as a snapshot file of etcd, and loads a store from such a file.
+"""Saves a store as a snapshot file of etcd, and loads a store from such a file.
 
 `etcdutl snapshot restore` can create an etcd from a saved file. The file is a bbolt database
 followed by its SHA-256. etcd needs these three buckets:

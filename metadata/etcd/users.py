@@ -1,4 +1,4 @@
-"""This module converts users and roles to and from etcd's snapshot files, which omit tokens."""
+"""Converts users and roles to and from etcd's snapshot files, which omit tokens."""
 
 from __future__ import annotations
 

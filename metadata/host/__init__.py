@@ -1,4 +1,4 @@
-"""This package runs the key-value store on trio, and implements its public API.
+"""The key-value store on trio, and its public API.
 
 - `store` is the interface, and `auth` has its methods for users and roles. `leases`, `locks`,
   `views` and `events` build on it. `view_copies` is the dict that a view returns, and `releases`

@@ -1,5 +1,4 @@
-"""This module has the methods of `Store` for users and roles, and the threads that check
-passwords."""
+"""The methods of `Store` for users and roles, and the threads that check passwords."""
 
 from __future__ import annotations
 
@@ -22,7 +21,7 @@ Access = Literal["read", "write", "readwrite"]
 
 
 class AuthMethods(ABC):
-    """These methods manage users, roles and permissions, as in etcd.
+    """Manages users, roles and permissions, as in etcd.
 
     While authentication is enabled, clients need the role `root` for them, and otherwise get
     PermissionDenied. An impossible change raises AuthRefused.

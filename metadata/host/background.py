@@ -1,5 +1,7 @@
-"""This module runs background tasks for as long as the body of an `async with` statement runs.
-Unlike a trio nursery, it does not wrap the body's exceptions in exception groups."""
+"""Runs background tasks for as long as the body of an `async with` runs.
+
+Unlike a trio nursery, it does not wrap the body's exceptions in exception groups.
+"""
 
 from __future__ import annotations
 
@@ -20,8 +22,8 @@ class _Background:
         self.begun = trio.Event()
         self.ended = trio.Event()
         self.failure: Exception | None = None
-        """This is the error that ended the background tasks, or None. An exception during their
-        start is kept unchanged, and a later failure of a task is wrapped in Closed."""
+        """The error that ended the tasks. An exception during their start is kept unchanged, and a
+        later failure of a task is wrapped in Closed."""
         self.nursery: trio.Nursery
         self.scope = trio.CancelScope()
         """Cancelling this scope stops the background tasks. It is created before their nursery,

@@ -1,5 +1,5 @@
-"""This module gives clear errors for two common mistakes with a store's `with` blocks: entering one
-twice, and using the API of another event loop than the program's."""
+"""Clear errors for two common mistakes with a store's `with` blocks: entering one twice, and using
+the API of another event loop than the program's."""
 
 from __future__ import annotations
 
@@ -15,8 +15,7 @@ T = TypeVar("T")
 
 
 class _SingleUse:
-    """This wraps a context manager of `contextlib`, and explains its second use, which would
-    otherwise raise AttributeError."""
+    """Explains the second use of a `contextlib` manager, which would raise AttributeError."""
 
     def __init__(self, inner: Any, name: str) -> None:
         self._inner = inner

@@ -1,5 +1,5 @@
-"""This module handles a member's first start: it connects to the other members, and creates or
-joins the store. `metadata.store.bootstrap` has the rules."""
+"""A member's first start: it connects to the others, and creates or joins the store.
+`metadata.store.bootstrap` has the rules."""
 
 from __future__ import annotations
 
@@ -58,8 +58,8 @@ from raftlog.types import ReplicaId
 log = get_logger()
 
 FILE_NAME: Final = "founding"
-"""This names the file in which a new member keeps the id of its data directory until it has joined
-a store. The file also has the list of members' addresses for which that id was generated."""
+"""The file in which a new member keeps its directory id until it has joined a store, with the
+members' addresses for which that id was generated."""
 PAUSE_MIN_S: Final = 0.05
 PAUSE_MAX_S: Final = 1.0
 """A new member pauses at most this long between two rounds of introductions."""
@@ -125,9 +125,11 @@ def _directory_id(fs: OsFileSystem, addresses: list[str]) -> bytes:
 
 
 class _NewMember:
-    """This runs the first start of a member that has no store yet. It repeatedly exchanges its
-    address and directory id with the other configured members, until a store exists that it can
-    join."""
+    """The first start of a member that has no store yet.
+
+    It exchanges its address and directory id with the other configured members, until a store
+    exists that it can join.
+    """
 
     def __init__(self, me: New, protection: Protection, listen: tuple[str, int]) -> None:
         self._protection = protection
@@ -135,14 +137,12 @@ class _NewMember:
         self._me = me
         self._others = [address for address in me.addresses if address != me.address]
         self._answers: dict[str, Introduction | str] = {}
-        """This has the answers of the current round of introductions, by address."""
+        """Of the current round of introductions, by address."""
         self._heard: set[bytes] = set()
-        """This has the data directory ids of the other new members that have contacted this one
-        during its first start."""
+        """The directory ids of the other new members that have contacted this one."""
         self._news = trio.Event()
         self._members: dict[int, Guest] = {}
-        """This has what the handshake proved about each accepted connection. Only members may use
-        them."""
+        """What the handshake proved about each accepted connection. Only members may use them."""
         self._connections: StoreConnections
         self._guests: StoreGuests
 

@@ -1,6 +1,7 @@
-"""This module lets trio tasks await the store's callback-based operations, with a timeout. To
-keep calls cheap, it wakes a task only once per call, and creates no trio cancel scope for the
-timeout."""
+"""Lets trio tasks await the store's callback-based operations, with a timeout.
+
+To be cheap, a call wakes its task only once, and creates no cancel scope.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +14,7 @@ from raftlog.seams import Reactor
 
 
 class AwaitedCall:
-    """This is a callback that stores its result, and resumes the task that waits for it."""
+    """A callback that stores its result, and resumes the task that waits for it."""
 
     __slots__ = ("ended", "error", "task", "told", "value")
 
@@ -23,7 +24,7 @@ class AwaitedCall:
         self.error: Exception | None = None
         self.task: Task | None = None
         self.ended = False
-        """This becomes True once the caller has stopped waiting."""
+        """True once the caller has stopped waiting."""
 
     def __call__(self, value: Any = None, error: Exception | None = None) -> None:
         self.told, self.value, self.error = True, value, error
@@ -42,15 +43,13 @@ class AwaitedCall:
 
 
 class AwaitedCalls:
-    """This tracks the pending calls of one store, and wakes each caller on its answer or
-    timeout."""
+    """The pending calls of one store. Each caller is woken by its answer or its timeout."""
 
     def __init__(self, reactor: Reactor, timeout_us: int) -> None:
         self._reactor = reactor
         self._timeout_us = timeout_us
         self._open: dict[AwaitedCall, int] = {}
-        """This maps the pending calls to their deadlines. Those are in order, so only the first
-        needs a timer."""
+        """Each call's deadline. They are in order, so only the first needs a timer."""
         self._has_timer = False
         self._error: Closed | None = None
         """Once the store is closed, all further calls raise this error."""

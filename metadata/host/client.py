@@ -1,5 +1,4 @@
-"""This module is the client of a running store: `async with quorate.store.connect("host:port") as
-store`.
+"""The client of a running store: `async with quorate.store.connect("host:port") as store`.
 
 The client connects to any member. When the connection breaks, it connects to the next member, and
 repeats its unanswered requests. Writes keep their session and number, and watches resume from the
@@ -69,14 +68,12 @@ READS_MAX: Final = 3
 
 
 class _Sender:
-    """This sends the writes of a `StoreSession` over the current connection, and retries them on
-    the next."""
+    """Sends a session's writes over the current connection, and again over the next."""
 
     def __init__(self, store: RemoteStore) -> None:
         self._store = store
         self._open: dict[tuple[int, int], int] = {}
-        """This maps each unanswered write, identified by its session id and sequence number, to the
-        number of times it was sent."""
+        """How often each unanswered write was sent, by session id and sequence number."""
 
     def submit(
         self, key: tuple[int, int], write: bytes, on_answer: Callable[[Written, bool], None]
@@ -109,8 +106,7 @@ class _Sender:
 
 
 class RemoteStore(Store):
-    """This implements `Store` as a client of members in other processes. `quorate.store.connect`
-    creates it."""
+    """A client of members in other processes, from `quorate.store.connect`."""
 
     def __init__(
         self,
@@ -134,25 +130,24 @@ class RemoteStore(Store):
         self._calls = AwaitedCalls(reactor, int(timeout_s * 1e6))
         self._session = StoreSession(_Sender(self), reactor.random)
         self.connection = 0
-        """This is the number of the current connection, or 0 if there is none."""
+        """The number of the current connection, or 0 if there is none."""
         self.cluster_id: object = None
-        """This is the store's id, as the last member that was reached has reported it. A broker
-        reports the id of its cluster."""
+        """The store's id, as reported by the last member that was reached. A broker reports the id
+        of its cluster."""
         self._waiting: list[Callable[[], None]] = []
         self._watches = 0
         self._ttls = Counter[int]()
-        """This counts the leases that the client keeps alive, by their time-to-live."""
+        """The number of leases that the client keeps alive, by time-to-live."""
         self._saving = 0
-        """This counts the stale snapshots that are being read. Meanwhile, the client stays with a
+        """The number of stale snapshots that are being read. Meanwhile, the client stays with a
         member that has no leader."""
         self._parts = trio.Semaphore(PARTS_MAX)
         self._silence = Patience(SILENT_FACTOR_MAX)
         self.problem = "no member could be reached yet"
         self.is_secret_wrong = False
-        """This is True if the last attempt to connect has failed, and a member has refused the
-        secret."""
+        """True if the last attempt to connect failed, and a member refused the secret."""
         self.on_unreachable: Callable[[], None] = lambda: None
-        """This is called once per outage when no address is reachable."""
+        """Called once per outage, when no address is reachable."""
 
     # --- connecting
 
@@ -427,7 +422,7 @@ class RemoteStore(Store):
 
 
 class _Watch:
-    """This is the client's side of one watch, which it restarts on every new connection."""
+    """The client's side of one watch, which is restarted on every new connection."""
 
     def __init__(self, store: RemoteStore, number: int, key: bytes, end: bytes | None) -> None:
         self.number = number
@@ -436,8 +431,8 @@ class _Watch:
         self._connection = 0
         self._seen = 0
         self._asked: AwaitedCall | None = None
-        """This is the pending poll for changes. The member sends each change only once, so the
-        answer is kept for the next caller if this one is cancelled."""
+        """The pending poll for changes. The member sends each change only once, so the answer is
+        kept for the next caller if this one is cancelled."""
         self._parts: list[Changes] = []
         """A member sends a large set of changes in several parts. This buffers the parts that have
         arrived, so that the watch delivers them only after the last one."""

@@ -1,4 +1,4 @@
-"""This module handles the connections of a store's clients, on the same port that its members use.
+"""The connections of a store's clients, on the same port that its members use.
 
 Each side first sends a hello, which is a frame of MAGIC and a CBOR map. After that, they exchange
 frames of `Rpc`.
@@ -47,8 +47,7 @@ log = get_logger()
 
 MAGIC: Final = b"quorate-store"
 VERSION: Final = 2
-"""This is the version of the clients' protocol. Version 2 added reads with a maximum age, and
-changes in parts."""
+"""Of the clients' protocol. Version 2 added reads with a maximum age, and changes in parts."""
 PLACE: Final = "connection store"
 """Unexpected exceptions that belong to no single request are counted under this label."""
 HELLO_S: Final = 3.0
@@ -148,21 +147,20 @@ def _problem(error: Exception, sock: socket.socket, tls: bool) -> str:
 
 
 class StoreConnections:
-    """This numbers the open connections of the clients' protocol. Its `Rpc` uses those numbers as
-    node ids."""
+    """Numbers the open connections of the clients' protocol; `rpc` uses the numbers as node ids."""
 
     def __init__(self, run_pass: RunPass, protection: Protection) -> None:
         self.protection = protection
         self._run_pass = run_pass
         self.connector = Connector()
         self.patience: dict[str, Patience] = defaultdict(Patience)
-        """This has, for each member's address, the factor by which the timeouts of one-off requests
-        (`ask_once`) are lengthened, so that a slow member can still answer."""
+        """By address, the factor that lengthens the timeouts of `ask_once`, so that a slow member
+        can still answer."""
         self._streams: dict[int, Stream] = {}
         self._last = 0
         self.rpc: Rpc
-        """This RPC endpoint handles the frames that arrive on all connections. Whoever creates the
-        `StoreConnections` must assign it before the first connection opens."""
+        """Handles the frames of all connections. The owner must assign it before the first one
+        opens."""
 
     def __len__(self) -> int:
         return len(self._streams)
@@ -251,8 +249,7 @@ async def ask_once(
 
 
 class StoreGuests:
-    """This accepts and authenticates clients' connections. It implements
-    `raftlog.host.mesh.Guests`."""
+    """Accepts and authenticates clients' connections, as a `raftlog.host.mesh.Guests`."""
 
     magic = MAGIC
 

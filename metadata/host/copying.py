@@ -1,5 +1,4 @@
-"""This module copies the data of a running store into memory, and from there into another running
-store.
+"""Copies the data of a running store into memory, and from there into another running store.
 
 This is how a backup gets into the store inside Kafka brokers, which, unlike an embedded store,
 cannot be created from a snapshot file. The keys, leases, users and roles are written with ordinary

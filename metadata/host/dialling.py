@@ -1,4 +1,4 @@
-"""This module connects a client to the first member that responds.
+"""Connects a client to the first member that responds.
 
 A member that is frozen or cut off does not refuse connections, and waiting for the timeout would
 cost the client its leases. So attempts overlap, as in Happy Eyeballs (RFC 8305).
@@ -21,13 +21,14 @@ HEAD_START_S: Final = 0.25
 
 Address = tuple[str, int]
 Reached = tuple[Address, socket.socket, dict[str, Any]]
-"""This is a member's address, the socket that is connected to it, and the fields of its hello."""
+"""A member's address, the socket that is connected to it, and the fields of its hello."""
 
 
 class Dialling:
-    """This connects a client to a member of the store. It tries each member's address once, in
-    order, and keeps the first connection that succeeds. Used as a context manager, it closes that
-    connection on exit."""
+    """Tries each member's address once, in order, and keeps the first connection that succeeds.
+
+    As a context manager, it closes that connection on exit.
+    """
 
     def __init__(
         self, connections: StoreConnections, addresses: Sequence[Address], patience: int
@@ -38,9 +39,9 @@ class Dialling:
         self._reached: Reached | None = None
         self.quickest_failure_s = inf
         self.is_forming = False
-        """This is True if a member has responded that has no store yet."""
+        """True if a member has responded that has no store yet."""
         self.is_secret_wrong = False
-        """This is True if a member has a different secret than this client."""
+        """True if a member has a different secret than this client."""
 
     def __enter__(self) -> Dialling:
         return self

@@ -1,5 +1,4 @@
-"""This module serves the port for clients of etcd's API. A connection's first bytes decide whether
-it speaks gRPC or JSON."""
+"""The port for etcd's clients. A connection's first bytes decide between gRPC and JSON."""
 
 from __future__ import annotations
 
@@ -66,7 +65,7 @@ exists."""
 
 
 class TransportConnection(Protocol):
-    """This is the protocol state of one connection, for gRPC or for the JSON gateway."""
+    """The protocol state of one connection, for gRPC or for the JSON gateway."""
 
     common_name: str
 
@@ -89,7 +88,7 @@ class TransportConnection(Protocol):
 
 
 class ServedEtcdApi(NamedTuple):
-    """This lists the gRPC methods, JSON routes, pages and health probes that a port serves."""
+    """The gRPC methods, JSON routes, pages and health probes that a port serves."""
 
     paths: Mapping[str, Method]
     routes: Mapping[str, Method]
@@ -215,8 +214,7 @@ async def serve_etcd(
 
 
 class EtcdPort:
-    """This serves all connections of one port for etcd's API, and bounds the memory of their
-    responses."""
+    """Serves all connections of one port, and bounds the memory of their responses."""
 
     def __init__(
         self,
@@ -337,7 +335,7 @@ class EtcdPort:
 
 
 class _Client:
-    """This connects one client's socket to its gRPC or JSON transport."""
+    """Connects one client's socket to its gRPC or JSON transport."""
 
     def __init__(self, sock: socket.socket, port: EtcdPort) -> None:
         self.stream = Stream(sock, max_pending_bytes=PENDING_BYTES_MAX, on_sent=self._sent)

@@ -1,4 +1,4 @@
-"""This module has the asynchronous iterator over the changes of a watch."""
+"""The asynchronous iterator that `Store.watch` yields."""
 
 from __future__ import annotations
 
@@ -18,8 +18,7 @@ are complete."""
 
 
 class Events:
-    """This iterator yields every event of a watch once, in the order of revisions. `Store.watch`
-    creates it."""
+    """Every event of a watch, once and in the order of revisions."""
 
     def __init__(
         self, fetch: Fetch, after: int, request_progress: Callable[[], object] = lambda: None

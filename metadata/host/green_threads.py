@@ -1,5 +1,5 @@
-"""This module refuses to run in a process that gevent or eventlet has patched, because trio would
-crash or hang there."""
+"""Refuses to run in a process that gevent or eventlet has patched, where trio would crash or
+hang."""
 
 from __future__ import annotations
 

@@ -1,5 +1,4 @@
-"""This module keeps a lease alive while a `with` block runs, and cancels the block if the lease is
-lost.
+"""Keeps a lease alive while a `with` block runs, and cancels the block if the lease is lost.
 
 The holder counts the lease's time from before it sent a keep-alive, and the members count from its
 arrival. So the block is cancelled before another process can acquire the lock, as long as the
@@ -24,14 +23,14 @@ NOTICE_S: Final = 0.1
 """The holder treats its lease as lost this many seconds before the lease could expire, because the
 holder's code may run in another thread, and needs time to notice the loss."""
 KEEP_ALIVES: Final = 4
-"""This many keep-alives are sent per time-to-live. That leaves most of the time for an election."""
+"""Per time-to-live, which leaves most of that time for an election."""
 RETRY_S: Final = 0.1
 REVOKE_S: Final = 1.0
 _random = SystemRandom()
 
 
 class LeaseStore(Protocol):
-    """This is the part of `Store` that a lease uses."""
+    """The part of `Store` that a lease uses."""
 
     nursery: trio.Nursery
 
@@ -46,15 +45,17 @@ def new_id() -> int:
 
 
 class Lease:
-    """This is a lease that is being kept alive. Keys are attached to it with
-    `put(key, value, lease=lease)`, and are deleted when it ends."""
+    """A lease that is being kept alive.
+
+    Keys are attached to it with `put(key, value, lease=lease)`, and are deleted when it ends.
+    """
 
     __slots__ = ("id", "ttl", "_clock", "_scope", "_until", "_loss", "_has_lock_ended")
 
     def __init__(self, ttl: int, scope: trio.CancelScope) -> None:
         self.id = new_id()
         self.ttl = ttl
-        """This is the lease's time-to-live in seconds."""
+        """In seconds."""
         self._scope = scope
         self._clock = trio.lowlevel.current_clock()
         self._until = inf

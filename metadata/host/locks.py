@@ -1,5 +1,5 @@
-"""This module implements locks and elections. Each contender writes a key with the lock's name as
-its prefix, and the owner of the oldest key is the holder.
+"""Locks and elections. Each contender writes a key with the lock's name as its prefix, and the
+owner of the oldest key is the holder.
 
 A key exists as long as its owner's lease. Each waiter watches the key before its own for deletion,
 from the revision in which it read that key, so no deletion is missed. A key's creation revision is
@@ -33,13 +33,13 @@ LOOK_S: Final = 1.0
 
 
 class Transactions(Protocol):
-    """This is the part of a store that `Leadership` uses, on trio or on asyncio."""
+    """The part of a store that `Leadership` uses, on trio or on asyncio."""
 
     async def txn(self, when: Sequence[Compare], then: Sequence[Put]) -> TxnResult: ...
 
 
 class LockStore(LeaseStore, Transactions, Protocol):
-    """This is the part of `Store` that a lock uses."""
+    """The part of `Store` that a lock uses."""
 
     @property
     def _releases(self) -> Releases: ...
@@ -50,7 +50,7 @@ class LockStore(LeaseStore, Transactions, Protocol):
 
 
 class Held:
-    """This represents a lock while the program holds it. `Store.lock` yields it."""
+    """A lock that the program holds, from `Store.lock`."""
 
     __slots__ = ("key", "lease", "name", "token")
 
@@ -59,7 +59,7 @@ class Held:
         self.key = key
         self.lease = lease
         self.token = token
-        """This fencing token is higher than those of all earlier holders. Pass it to the protected
+        """A fencing token, higher than those of all earlier holders. Pass it to the protected
         resource, which should refuse lower ones."""
 
     @property
@@ -80,7 +80,7 @@ def _deleted(name: str) -> str:
 
 
 class Leadership(Held):
-    """This represents an election that the program has won. `Store.elect` yields it."""
+    """An election that the program has won, from `Store.elect`."""
 
     __slots__ = ("_store",)
 

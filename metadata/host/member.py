@@ -1,4 +1,4 @@
-"""This module implements `Store` for a member that runs in this process."""
+"""The implementation of `Store` that needs no connection to a member."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ def _etcd(what: str) -> ModuleType:
 
 
 class LocalStore(Store):
-    """This implements `Store` with a member in this process. `quorate.store.open` creates it."""
+    """A store whose member runs in this process, from `quorate.store.open`."""
 
     def __init__(
         self,

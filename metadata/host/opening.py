@@ -1,4 +1,4 @@
-"""This module opens a store, and runs its member in this process during an `async with` block."""
+"""Opens a store, and runs its member in this process during an `async with` block."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ OPEN_PORT = (
 
 
 class _Opened:
-    """This adds a store's member, and its service for clients, to the Raft engine of a host."""
+    """Adds a store's member, and its service for clients, to the Raft engine of a host."""
 
     def __init__(
         self,

@@ -1,5 +1,4 @@
-"""This module has the types of the options that `metadata.aio` and `metadata.blocking` pass on to
-the API on trio."""
+"""The types of the options that `metadata.aio` and `metadata.blocking` pass to the API on trio."""
 
 from __future__ import annotations
 
@@ -13,7 +12,7 @@ from metadata.store.values import Key
 
 
 class OpenOptions(TypedDict, total=False):
-    """These are the keyword arguments of `quorate.store.open`, which describes them."""
+    """The keyword arguments of `quorate.store.open`, which describes them."""
 
     timeout: float
     limits: StoreLimits | None
@@ -29,7 +28,7 @@ class OpenOptions(TypedDict, total=False):
 
 
 class ConnectOptions(TypedDict, total=False):
-    """These are the keyword arguments of `quorate.store.connect`, which describes them."""
+    """The keyword arguments of `quorate.store.connect`, which describes them."""
 
     timeout: float
     secret: str
@@ -39,7 +38,7 @@ class ConnectOptions(TypedDict, total=False):
 
 
 class WatchOptions(TypedDict, total=False):
-    """These are the keyword arguments of `quorate.store.Store.watch`, which describes them."""
+    """The keyword arguments of `quorate.store.Store.watch`, which describes them."""
 
     prefix: Key | None
     start: Key | None
@@ -48,6 +47,6 @@ class WatchOptions(TypedDict, total=False):
 
 
 class ViewOptions(TypedDict, total=False):
-    """These are the keyword arguments of `quorate.store.Store.view`, which describes them."""
+    """The keyword arguments of `quorate.store.Store.view`, which describes them."""
 
     max_age: float

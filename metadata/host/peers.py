@@ -1,5 +1,4 @@
-"""This module tracks the addresses of a store's members, and notices when this member was moved or
-removed."""
+"""Tracks the addresses of a store's members, and notices when this one was moved or removed."""
 
 from __future__ import annotations
 
@@ -71,7 +70,7 @@ def checked_moves(given: object) -> dict[str, str]:
 
 
 class StorePeers:
-    """This keeps the addresses of the other members up to date, in the host and on disk."""
+    """Keeps the other members' addresses up to date, in the host and on disk."""
 
     def __init__(
         self, fs: FileSystem, host: RaftHost, address: str, moved: Mapping[str, str] | None = None

@@ -1,5 +1,5 @@
-"""This module decides, with secrets and TLS, who may connect to a store's port, and whether as a
-member or as a client.
+"""Decides, with secrets and TLS, who may connect to a store's port, and whether as a member or as a
+client.
 
 Members and clients use the same port. The other side of a connection counts as a member if it
 passes each of these checks that the port has: a member's certificate, and the proof of
@@ -29,8 +29,10 @@ from raftlog.host.tls_socket import TlsSocket
 
 
 class Protection:
-    """This holds the secrets and certificates of a member or client. With TLS, it implements
-    `raftlog.host.mesh.PeerTls`."""
+    """The secrets and certificates of a member or client.
+
+    With TLS, it implements `raftlog.host.mesh.PeerTls`.
+    """
 
     advice = (
         "give the other side certificates (`tls=`; --cacert for clients, --cert-file for members)"
@@ -46,15 +48,15 @@ class Protection:
         with these secrets instead of the main ones. The first is for clients, and the second for
         members."""
         self.is_member = False
-        """This is True if this process connects to others as a member, and not as a client."""
+        """True if this process connects to others as a member, not as a client."""
         self.authenticates = False
-        """This is True if this client logs in with a user name and password. That user then takes
+        """True if this client authenticates with a user name and password. That user then takes
         precedence over the name in the client's TLS certificate."""
         self.accepting: TlsContext | None = None
         self.dialling: TlsContext | None = None
         self.required = True
         self.tls: Tls | None = None
-        """These are the TLS options that a member was opened with."""
+        """The options that a member was opened with."""
         self._names_users = False
         self._members_connect = True
 

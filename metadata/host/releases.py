@@ -1,4 +1,4 @@
-"""This module tells the early release of a lock from its loss.
+"""Tells the early release of a lock from its loss.
 
 A holder may release its lock early by deleting the lock's key, and its `with` block then continues.
 If another task or thread of the program deletes that key, the lock is lost.
@@ -17,7 +17,7 @@ from metadata.store.operations import Delete, Operation, Txn
 from metadata.store.state.machine import refuse_invalid
 
 outer_caller: Final = ContextVar[object]("outer_caller", default=None)
-"""This is the thread or asyncio task on whose behalf a trio task of the store runs."""
+"""The thread or asyncio task on whose behalf a trio task of the store runs."""
 
 
 def _caller() -> object:
@@ -25,8 +25,7 @@ def _caller() -> object:
 
 
 class Releases:
-    """This records which task or thread holds which lock through one store, and which locks their
-    holders have released."""
+    """Which task or thread holds which lock of one store, and which locks they have released."""
 
     def __init__(self) -> None:
         self._held: dict[tuple[object, bytes], Lease] = {}

@@ -1,4 +1,4 @@
-"""This module notices SIGTERM and SIGINT while a program waits for a store to open.
+"""Notices SIGTERM and SIGINT while a program waits for a store to open.
 
 The signal handlers of servers such as uvicorn only set a flag, which they read once their start is
 complete. A member that waits for a missing peer would keep that from ever happening.

@@ -1,4 +1,4 @@
-"""This module writes snapshot files of a store, and creates new stores from them."""
+"""Writes snapshot files of a store, and creates new stores from them."""
 
 from __future__ import annotations
 

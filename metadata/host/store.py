@@ -1,5 +1,5 @@
-"""This module defines `Store`, the key-value store's API on trio. Subclasses implement it for a
-member in this process, and for a client."""
+"""`Store`, the key-value store's API on trio. One subclass is a member in this process, and another
+a client."""
 
 from __future__ import annotations
 
@@ -84,8 +84,7 @@ VOTE_CHECK_S: Final = 0.05
 
 
 class Store(AuthMethods):
-    """This is a replicated, linearizable key-value store. `quorate.store.open` and
-    `quorate.store.connect` create it.
+    """A replicated, linearizable key-value store, from `quorate.store.open` or `connect`.
 
     Every call has a timeout, after which it raises Unavailable (nothing was changed) or
     OutcomeUnknown (a write may have been applied). Cancelling a write does not undo it. A read sees
@@ -401,7 +400,7 @@ class Store(AuthMethods):
 
     _timeout_s: float
     nursery: trio.Nursery
-    """This nursery runs background tasks, and is cancelled when the store is closed."""
+    """For background tasks; cancelled when the store is closed."""
 
     @abstractmethod
     async def _read(self, wanted: Range, max_age_ms: int | None) -> tuple[int, list[Any]]:
@@ -453,8 +452,7 @@ class Store(AuthMethods):
         self._calls.end(error)
 
     failure: Closed | None = None
-    """This is the failure that has closed the store. It is None while the store is open, and after
-    a normal close."""
+    """What closed the store; None while it is open, and after a normal close."""
     _calls: AwaitedCalls
 
     @abstractmethod

@@ -1,4 +1,4 @@
-"""This module runs a store on trio in a separate thread, for programs that do not use trio."""
+"""Runs a store in a thread of its own, for programs that do not use trio."""
 
 from __future__ import annotations
 
@@ -32,8 +32,7 @@ revoked."""
 
 
 class ThreadWork(Future[T]):
-    """This future has the result of a task in the store's thread. `StoreThread.abandon` cancels
-    that task."""
+    """The result of a task in the store's thread. `StoreThread.abandon` cancels the task."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -41,8 +40,7 @@ class ThreadWork(Future[T]):
 
 
 class StoreThread:
-    """This opens a store in a thread of its own, and runs other threads' calls in that thread's
-    event loop."""
+    """Opens a store in its own thread, and runs other threads' calls in that event loop."""
 
     def __init__(self, opener: Opener) -> None:
         """Start a thread that opens the store with `opener`, and runs its event loop. The caller
@@ -52,8 +50,8 @@ class StoreThread:
         self._opener = opener
         self._process = os.getpid()
         self.opened: Future[None] = _running()
-        """This future completes when the store is open. It raises the error of opening, or Closed
-        if the thread is stopped first."""
+        """Done when the store is open. It raises the error of opening, or Closed if the thread is
+        stopped first."""
         self.ended: Future[None] = _running()
         self.store: Store
         self._token: trio.lowlevel.TrioToken | None = None
@@ -62,10 +60,10 @@ class StoreThread:
         opening of the store; once the store is open, it is the scope of the nursery that runs other
         threads' calls."""
         self._nursery: trio.Nursery
-        """This nursery runs the calls of other threads. It is closed before the store is, so that
-        leases can still be revoked."""
+        """For the calls of other threads. It is closed before the store is, so that leases can
+        still be revoked."""
         self._stopped = ""
-        """This is the reason that was given to `stop`, or "" before that call."""
+        """The reason that was given to `stop`, or "" before that."""
         self._thread = threading.Thread(target=self._run, name="store", daemon=True)
         self._thread.start()
         # Later the thread no longer runs, and its locks would not be released.
@@ -225,8 +223,7 @@ def _running() -> Future[Any]:
 
 
 class HeldBlock:
-    """This lets another thread use one of the store's asynchronous context managers, such as a lock
-    or a lease.
+    """Lets another thread hold an asynchronous context manager, such as a lock or a lease.
 
     One trio task in the store's thread enters the context manager, and stays inside until the other
     thread calls `leave`. That task is cancelled if the lease is lost.
@@ -247,8 +244,8 @@ class HeldBlock:
         self._on_lost = on_lost
         self._scope = trio.CancelScope()
         self.nursery: trio.Nursery
-        """This nursery runs tasks that are cancelled when the held context manager (such as a lock
-        or a watch) exits. It exists once the future `entered` is done."""
+        """For tasks that are cancelled when the held block exits. It exists once `entered` is
+        done."""
         self._left = trio.Event()
         self._ended: Future[None] = thread.start(self._hold)
         self._ended.add_done_callback(self._not_entered)
@@ -302,7 +299,7 @@ class HeldBlock:
 
 
 class EventReader:
-    """This lets other threads read the events of a watch."""
+    """Lets other threads read the events of a watch."""
 
     def __init__(self, thread: StoreThread, watch: AbstractAsyncContextManager[Events]) -> None:
         self._thread = thread

@@ -1,5 +1,4 @@
-"""This module has the dict that `View.copy` returns. Its keys are bytes, and can also be looked up
-as text."""
+"""The dict that `View.copy` returns."""
 
 from __future__ import annotations
 
@@ -36,8 +35,10 @@ class _Items(ItemsView[bytes, bytes]):
 
 
 class ViewCopy(dict[Any, bytes]):
-    """This dict is a copy of a view, and accepts keys as bytes or text. Changing it does not change
-    the store."""
+    """A copy of a view, whose keys can be given as bytes or text.
+
+    The keys are kept as bytes. Changing the copy does not change the store.
+    """
 
     def __getitem__(self, key: Key) -> bytes:
         return super().__getitem__(_stored(key))

@@ -1,5 +1,4 @@
-"""This module implements views, which are local copies of the keys with a prefix that keep
-themselves current.
+"""Views: local copies of the keys with a prefix, which keep themselves current.
 
 A watch without changes looks the same as a watch on a member that is cut off. So the view regularly
 reads the store's revision, which a majority confirms. Once its watch has reached that revision, the
@@ -32,7 +31,7 @@ PAUSE_MAX_S: Final = 5.0
 
 
 class ViewStore(Protocol):
-    """This is the part of `Store` that a view uses."""
+    """The part of `Store` that a view uses."""
 
     nursery: trio.Nursery
 
@@ -43,7 +42,7 @@ class ViewStore(Protocol):
 
 
 class View(Mapping[Any, bytes]):
-    """This mapping is a local copy of the keys with a prefix. `Store.view` creates it.
+    """A local copy of the keys with a prefix, from `Store.view`.
 
     Its keys are the whole keys as bytes, and can also be looked up as text. Any thread may read it,
     without waiting for the store. A transaction's changes appear all at once.
@@ -58,7 +57,7 @@ class View(Mapping[Any, bytes]):
         self.revision = 0
         """The view has all changes up to this revision."""
         self.error: StoreError | None = None
-        """This is the error of the last attempt to update the view, or None if that succeeded."""
+        """Why the last attempt to update the view failed; None if it succeeded."""
 
     @property
     def age_s(self) -> float:
@@ -126,8 +125,7 @@ class View(Mapping[Any, bytes]):
 
 
 class _Follower:
-    """This keeps one view current with a watch, and reloads the view if the watch cannot
-    continue."""
+    """Keeps one view current with a watch, and reloads it if the watch cannot continue."""
 
     def __init__(self, store: ViewStore, wanted: Range, max_age: float) -> None:
         self._store = store

@@ -1,4 +1,4 @@
-"""This package parses files and values as people write them, and formats text for people.
+"""Parses files and values as people write them, and formats text for people.
 
 - `files` is the one reader of users' files. It knows encodings, line ends and the limits of each
   kind of file, and its errors name the file, the line and the cause.

@@ -1,4 +1,4 @@
-"""This module reads certificates and keys from files in PEM, DER or PKCS12 format."""
+"""Reads certificates and keys from PEM, DER or PKCS12 files."""
 
 from __future__ import annotations
 

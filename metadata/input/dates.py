@@ -1,4 +1,4 @@
-"""This module parses points in time that people type into Kafka's milliseconds since 1970.
+"""Parses the points in time that people type, to Kafka's milliseconds since 1970.
 
 A time without a zone is UTC, as in Kafka's tools. Ambiguous input is refused, and the error gives
 both readings. Every ValueError has a sentence that completes "... is not allowed: ".
@@ -34,7 +34,7 @@ _DAY_AND_TIME: Final = re.compile(
     re.ASCII,
 )
 _YEAR_LAST: Final = re.compile(r"(.+) (\d\d?:\d\d:\d\d(?: \S+){0,2}) (\d{4})", re.ASCII)
-"""This matches a time with the year at the end, as `date` and Java print it."""
+"""A time with the year at the end, as `date` and Java print it."""
 _DAYS_AGO: Final = {"today": 0, "yesterday": 1}
 
 

@@ -1,4 +1,4 @@
-"""This module is the one reader of users' files: paths, pipes and standard input.
+"""The one reader of users' files: paths, pipes and standard input.
 
 Text is UTF-8, or UTF-16 or UTF-32 with a byte order mark, and its lines end with LF, CRLF or CR.
 Callers get it without the mark, and with LF. The functions `read_*` return a whole file, which is
@@ -34,13 +34,12 @@ CHUNK_BYTES: Final = 128 * KIB
 
 
 class FileKind(NamedTuple):
-    """This gives one kind of input file a name and a size limit; see docs/reference/limits.md."""
+    """The name and size limit of one kind of input file; see docs/reference/limits.md."""
 
     name: str
     """Error messages use this name, as in "the limit for a settings file"."""
     bytes_max: int
-    """This is the maximum size, in bytes, of a file that is read at once. For a file that is
-    streamed, it is the maximum size of each line."""
+    """For the whole file if it is read at once, and for each line if it is streamed."""
 
 
 SETTINGS: Final = FileKind("a settings file", MIB)
@@ -80,7 +79,7 @@ class NotToml(InvalidFile):
 
 
 class _Unreadable(Exception):
-    """This internal exception says why a file cannot be read or decoded, but not on which line.
+    """Says why a file cannot be read or decoded, but not on which line.
 
     All data before the error has been yielded, so the caller that counts the lines adds the line
     number, and raises InvalidFile.

@@ -1,4 +1,4 @@
-"""This module lists partitions for people: users' topics first, hidden topics only as a count."""
+"""Lists partitions for people: users' topics first, hidden topics only as a count."""
 
 from __future__ import annotations
 

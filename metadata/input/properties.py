@@ -1,4 +1,4 @@
-"""This module parses Java properties, the format of Kafka's broker and client settings files."""
+"""Parses Java properties, the format of Kafka's broker and client settings files."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ _NOT_TEXT: Final = re.compile("[\0\ud800-\udfff]")
 
 
 class Property(NamedTuple):
-    """This is one `name=value` entry of a properties file, with the line where it begins."""
+    """One `name=value` entry, with the line where it begins."""
 
     name: str
     value: str

@@ -1,4 +1,4 @@
-"""This module parses a broker's settings file: our TOML, or Kafka's `server.properties`."""
+"""Parses a broker's settings file: our TOML, or Kafka's `server.properties`."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ _HINT_PROPERTIES = "; text needs quotes, and the name of Kafka's file has to end
 
 
 class SettingsFile(NamedTuple):
-    """This holds the settings from one file, and whether it had Kafka's format."""
+    """The settings of one file, and whether it had Kafka's format."""
 
     values: dict[str, Any]
     """The values are keyed by dotted name. In Kafka's format they are all strings."""

@@ -1,4 +1,4 @@
-"""This module escapes untrusted text for a terminal, for JSON, and for a command to paste."""
+"""Escapes untrusted text for a terminal, for JSON, and for a command to paste."""
 
 from __future__ import annotations
 

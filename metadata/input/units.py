@@ -1,4 +1,4 @@
-r"""This module parses durations, sizes, rates and separators: `7d`, `512MiB`, `10MB/s`, `\\t`.
+"""Parses durations, sizes, rates and separators: `7d`, `512MiB`, `10MB/s`, `\\t`.
 
 A number without a unit is in the unit of its option or setting. Every ValueError has a sentence
 that completes "... is not allowed: ".
@@ -108,12 +108,11 @@ def _trimmed(text: str) -> str:
 
 
 class Unit(NamedTuple):
-    """This is the unit in which an option or a setting counts, such as seconds or MiB."""
+    """What an option or a setting counts in, such as seconds or MiB."""
 
     name: str
     read: Callable[[str], Fraction]
-    """This function parses a text with an explicit unit, such as "2m" or "1GiB", and returns
-    milliseconds or bytes."""
+    """Parses a text with an explicit unit, such as "2m" or "1GiB", to milliseconds or bytes."""
     size: int = 1
     """One of this unit equals this many milliseconds or bytes."""
 

@@ -1,5 +1,5 @@
-"""This package has the logic of the embedded key-value store, which is replicated and linearizable,
-and follows etcd's data model. A member is a process with a replica of the store.
+"""The logic of the embedded key-value store: replicated, linearizable, and with etcd's data model.
+A member is a process with a replica of the store.
 
 - `state` is the replicated state, and `operations` defines the requests that act on it.
 - `member` assembles a member from `writes` (forwarded to the leader), `reads` (confirmed by the

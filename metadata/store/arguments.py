@@ -1,5 +1,4 @@
-"""This module validates the arguments that programs pass to the store's API, at the time of the
-call.
+"""Validates the arguments of the store's API, at the time of the call.
 
 A wrong type raises TypeError. A wrong value raises InvalidRequest in a request, and InvalidOption
 when a store is opened. `operations.checked` has the rules for the fields of operations.

@@ -1,4 +1,4 @@
-"""This module creates a store when its members first start, without a separate initialization step.
+"""Creates a store when its members first start, without a separate initialization step.
 
 All members are configured with the same addresses. Each generates an id for its directory and
 stores it. Then it asks all others for an `Introduction`, round after round, until a store includes
@@ -35,8 +35,8 @@ INTRODUCE: Final = "introduce"
 """A new member introduces itself with this RPC. The argument is a `New`, and the answer an
 `Introduction`."""
 IS_NEEDED: Final = "is_needed"
-"""This names the RPC with which a member asks another one whether it has been removed from the
-store. The asking member is identified by the id of its data directory."""
+"""The RPC with which a member, identified by its directory id, asks another whether it has been
+removed from the store."""
 
 
 class New(NamedTuple):
@@ -45,7 +45,7 @@ class New(NamedTuple):
     address: str
     directory: bytes
     addresses: tuple[str, ...]
-    """These are the addresses of all members, in canonical order."""
+    """Of all members, in canonical order."""
 
 
 class Bootstrapped(NamedTuple):

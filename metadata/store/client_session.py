@@ -1,5 +1,4 @@
-"""This module is the client's side of a session. It numbers writes, so that a retried write is
-applied only once.
+"""The client's side of a session, which numbers writes so that a retry is applied only once.
 
 `state.sessions` is the replicated side. There is no I/O here: a `Sender` transports the writes.
 """
@@ -28,7 +27,7 @@ UNDER_WAY_BYTES_MAX: Final = 16 * 1024 * 1024
 connection's buffer."""
 
 OnResult = Callable[[Any, StoreError | None], None]
-"""This callback gets `(revision, value)` and None if a write succeeds, or None and the error."""
+"""Gets `(revision, value)` and None if a write succeeds, or None and the error."""
 
 
 class Sender(Protocol):
@@ -50,30 +49,31 @@ def _unknown(refusal: StoreError) -> OutcomeUnknown:
 
 
 class StoreSession:
-    """This numbers one client's writes. It opens a session with the first write, and a new one
-    after the session has expired."""
+    """Numbers one client's writes.
+
+    A session is opened for the first write, and a new one after it has expired.
+    """
 
     def __init__(self, sender: Sender, random: Random) -> None:
         self._sender = sender
         self._random = random
         self._id = 0
-        """This is the session's id, or 0 while no session is open."""
+        """0 while no session is open."""
         self._opening = False
         self._last = 0
         self._unanswered: dict[int, None] = {}
-        """These are the numbers of the session's unanswered writes, in ascending order."""
+        """The numbers of the session's unanswered writes, ascending."""
         self._sent: dict[OnResult, tuple[int, int, int]] = {}
-        """This has the session, number and size of each write that was sent and not answered
-        yet."""
+        """The session, number and size of each write that was sent and is unanswered."""
         self._bytes = 0
-        """This is the total size in bytes of the writes that were sent and are not answered yet."""
+        """The total size of the writes in `_sent`."""
         self._queued: dict[OnResult, tuple[Operation, Actor]] = {}
-        """These writes wait for the session to open, or for earlier writes to be answered."""
+        """Writes that wait for the session to open, or for earlier writes to be answered."""
         self._refused_before: dict[OnResult, tuple[Operation, Actor]] = {}
-        """These writes were refused because their session had expired. They are sent again in a new
+        """Writes that were refused because their session had expired. They are sent again in a new
         session, ahead of `_queued`."""
         self.given_up = 0
-        """This counts the writes that their callers gave up while they were queued."""
+        """The number of writes that their callers gave up while they were queued."""
 
     @property
     def queued(self) -> int:

@@ -1,5 +1,4 @@
-"""This module defines the store's errors. An error's type tells the caller what to do, and its text
-gives the reason.
+"""The store's errors. The type tells the caller what to do, and the text gives the reason.
 
 Subclasses of `Refused` are results of the replicated state, which are the same on every member.
 They are sent as a list of name, text and number, and raised again at the caller.
@@ -11,7 +10,7 @@ from typing import Any
 
 
 class StoreError(Exception):
-    """This is the base class of the store's errors."""
+    """The base class of the store's errors."""
 
 
 class Unavailable(StoreError):
@@ -32,13 +31,14 @@ class Locked(StoreError):
 
 
 class Closed(StoreError):
-    """This store was closed, has failed, or was opened by the parent of this forked process. Open a
-    new one in this process."""
+    """The store was closed, has failed, or was opened by the parent of this forked process.
+
+    Open a new one in this process.
+    """
 
 
 class Removed(Closed):
-    """This member was removed from the store, or replaced. Its directory cannot be used any
-    more."""
+    """The member was removed from the store, or replaced. Its directory cannot be used any more."""
 
 
 class UnrelatedStore(Closed):

@@ -1,5 +1,4 @@
-"""This module splits large answers to the store's clients into parts, which the client requests one
-by one.
+"""Splits large answers into parts, which the store's client requests one by one.
 
 In place of the result, the client gets `{"number": n, "result": r}`, where `n` identifies the
 answer. `r` is the result with numbered placeholders for its rows (keys with their values):
@@ -33,13 +32,13 @@ compacted versions of keys in memory."""
 
 
 class LargeAnswers:
-    """This keeps the large answers that a member's clients are still reading part by part."""
+    """The large answers that a member's clients are still reading."""
 
     def __init__(self, reactor: Reactor) -> None:
         self._reactor = reactor
         self._open: dict[tuple[int, int], tuple[Iterator[tuple[int, Row]], Timer]] = {}
         self.clients: set[int] = set()
-        """These clients accept answers in parts. Clients of earlier releases do not."""
+        """The clients that accept answers in parts. Those of earlier releases do not."""
 
     def offer(self, client: int, result: Any) -> Any:
         """Return what to send to a client for the result of its read or write.

@@ -1,5 +1,5 @@
-"""This module expires leases. The leader decides by its own clock, and proposes the expiry as a log
-entry, so applying the log reads no clock.
+"""Expires leases. The leader decides by its own clock, and proposes the expiry as a log entry, so
+applying the log reads no clock.
 
 - A keep-alive is not a log entry. It counts from its arrival at the leader, once a majority has
   confirmed that this member was still the leader then. Any later leader started after that, and
@@ -42,16 +42,15 @@ EXPIRED_AT_ONCE_MAX: Final = 1_000
 GONE: Final = -1
 
 OnLeft = Callable[[int | None], None]
-"""This callback gets a lease's remaining milliseconds, GONE if the lease does not exist, or None if
-no leader has answered."""
+"""Gets a lease's remaining milliseconds, GONE if it does not exist, or None if no leader has
+answered."""
 OnLeases = Callable[[list[list[int]] | None], None]
-"""This callback gets the id, granted seconds, remaining milliseconds and number of keys of each
-lease, or None if no leader has answered."""
+"""Gets each lease's id, granted seconds, remaining milliseconds and number of keys, or None if no
+leader has answered."""
 
 
 class Lessor:
-    """This sends one member's lease requests to the leader. While the member is the leader, it also
-    answers those requests, and expires leases."""
+    """Sends lease requests to the leader; on the leader, answers them and expires leases."""
 
     def __init__(
         self,
@@ -69,11 +68,10 @@ class Lessor:
         self._writes = writes
         self._me = me
         self._term = 0
-        """This is the Raft term in which this member expires leases, or 0 if it is not the
-        leader."""
+        """The term in which this member expires leases, or 0 if it does not lead."""
         self._ends_us: dict[int, int] = {}
         self._due: list[tuple[int, int]] = []
-        """This heap has a deadline for each lease. A keep-alive only updates `_ends_us`, so a
+        """A heap with a deadline for each lease. A keep-alive only updates `_ends_us`, so a
         deadline may be too early, and is corrected when it falls due."""
         self._ending: set[int] = set()
         self._boundary = boundary_of(reactor)
@@ -82,7 +80,7 @@ class Lessor:
         machine.on_lease = self._changed
         replica.watch_leadership(lambda state: self._leadership())
         self.expired = 0
-        """This counts the leases whose expiry this member has proposed."""
+        """The number of leases whose expiry this member has proposed."""
         rpc.serve(KEEP_ALIVE, LEASE_ID, self._serve_keep_alive)
         rpc.serve(LEASES, LEASE_ID, self._serve_leases)
         rpc.serve(LEFT, LEASE_ID, self._serve_left)

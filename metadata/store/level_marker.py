@@ -1,5 +1,5 @@
-"""This module records in an embedded store's data directory that the store uses a newer format
-(feature level 2), so that old releases, which only know level 1, refuse to open the directory.
+"""Marks an embedded store's data directory at feature level 2, so that releases that only know
+level 1 refuse to open it.
 
 Such a release would mistake a log entry of a later level for damage, and take the member out of
 service for good. So the marker is durable before an entry or a snapshot of level 2 is written. The
@@ -21,12 +21,10 @@ from raftlog.seams import FileSystem
 log = get_logger()
 
 VERSION: Final = UPGRADED_VERSION
-"""This value is written as `format.version` into a data directory's properties file once the store
-uses a feature level above 1, so that older releases refuse to open the directory."""
+"""The directory's `format.version` once the store's feature level is above 1."""
 _SNAPSHOT_LEVEL: Final = slice(5, 6)
-"""This is the position of the byte in an encoded snapshot that holds its feature level (the
-format's version). That byte follows the header's four-byte length and the first byte of a CBOR
-list."""
+"""Where an encoded snapshot has its feature level: after the header's four-byte length and the
+first byte of a CBOR list."""
 
 
 class StoreLevelMarker:

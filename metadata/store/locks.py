@@ -1,5 +1,5 @@
-"""This module names the keys of locks and elections. Each contender writes a key below `name`/, and
-the owner of the oldest key holds the lock.
+"""The keys of locks and elections. Each contender writes a key below `name`/, and the owner of the
+oldest key holds the lock.
 
 The keys have the same names as in etcd, so etcd's clients and the store's own can share locks.
 """

@@ -1,4 +1,4 @@
-"""This module assembles one member of a store, which serves requests and compacts the history.
+"""Assembles one member of a store, which serves requests and compacts the history.
 
 Answers are callbacks on the event loop's thread. Reads access `machine.keys` directly, after
 `reads` has confirmed that the keys are current, or at once if the caller accepts stale data.
@@ -71,11 +71,10 @@ SAVE_USERS_US: Final = 1_000_000
 
 
 class StoreLimits(NamedTuple):
-    """These are the limits of one member. For the length of the history, the leader's limit applies
-    to all members."""
+    """The limits of one member. For the length of the history, the leader's applies to all."""
 
     history_revisions: int = 10_000
-    """This many revisions are kept for reads and watches. Older ones are compacted."""
+    """Kept for reads and watches; older ones are compacted."""
     quota_bytes: int = 1024 * 1024 * 1024
     """Keys, values, their history, and leases may use this much memory together."""
     transaction_keys: int = 1_000_000
@@ -102,8 +101,10 @@ def checked_limits(given: object) -> StoreLimits:
 
 
 class StoreMember:
-    """This is one member of a store: a replica with the components that serve its reads, writes,
-    leases and watches. Create it before the replica is started."""
+    """A replica, with the components that serve its reads, writes, leases and watches.
+
+    Create it before the replica is started.
+    """
 
     def __init__(
         self,
@@ -167,10 +168,9 @@ class StoreMember:
         """As the leader, this member has proposed to compact up to this revision."""
         self._users_changed = self._saves_users = False
         self.calls: dict[str, CallCounters] = {}
-        """This has counters for each method of etcd's API, by its path, once that API is served."""
+        """By the path of each method of etcd's API, once that API is served."""
         self.backend: Any = None
-        """This is the `EtcdBackend` that all ports of etcd's API share, or None before one is
-        opened."""
+        """The `EtcdBackend` that all ports of etcd's API share; None before one is opened."""
         self.leader_changes = 0
         self._leader: ReplicaId | None = None
         replica.watch_leadership(self._count_leaders)

@@ -1,4 +1,4 @@
-"""This module applies the store's replicated list of members.
+"""Applies the store's replicated list of members.
 
 The first leader writes the initial members to the list. From then on, the leader reconfigures the
 Raft group to match the list (`raftlog.engine.reconfiguration`), and every member takes the others'
@@ -48,8 +48,7 @@ def check_removal(members: Iterable[MemberStatus], gone: MemberStatus) -> None:
 
 
 class StoreMembership:
-    """This keeps one member's connections, and on the leader the Raft configuration, in line with
-    the replicated list of members."""
+    """Makes the connections, and on the leader the Raft configuration, follow the list."""
 
     def __init__(
         self,
@@ -84,19 +83,19 @@ class StoreMembership:
         )
         self._seen: tuple[tuple[ListedMember, ...], Configuration, bool] = ((), EMPTY, False)
         self._voters: tuple[ReplicaId, ...] = ()
-        """These are the Raft voters after the last completed reconfiguration. A reconfiguration
-        that is still in progress may need all of these voters to commit."""
+        """The voters after the last completed reconfiguration. One that is in progress may need
+        them all to commit."""
         self._present: tuple[ListedMember, ...] = initial_voters
-        """This has the listed members, and removed members that are still voters."""
+        """The listed members, and removed members that are still voters."""
         self.on_present: Callable[[tuple[ListedMember, ...], int], None] = lambda present, last: (
             None
         )
-        """This is called with the members to connect to, and the last node id that was assigned."""
+        """Called with the members to connect to, and the last node id that was assigned."""
         self.on_doubt: Callable[[], None] = lambda: None
-        """This callback is called when this member may have been removed from the store (see
-        `in_doubt`), so that it can ask the other members whether it was."""
+        """Called when this member may have been removed (`in_doubt`), so that it can ask the
+        others."""
         self.address_of: Callable[[int], str] = lambda node: ""
-        """This returns the address of a node, in a store that keeps no list of members."""
+        """Returns a node's address, in a store that keeps no list of members."""
         replica.watch_leadership(lambda state: self._leadership())
 
     @property

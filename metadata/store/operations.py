@@ -1,4 +1,4 @@
-"""This module defines the store's operations, in etcd's terms, and encodes them as lists.
+"""The store's operations, in etcd's terms, and their encoding as lists.
 
 An encoded operation begins with its index in `KINDS`. `checked` validates operations from clients,
 and the log only contains validated ones.
@@ -50,7 +50,7 @@ accepts 64 nested transactions of 64 operations each."""
 NESTED_MAX: Final = 48
 """Transactions may be nested this deeply. Protobuf's parser accepts no more."""
 LEVEL_1_KEY_BYTES, LEVEL_1_VALUE_BYTES, LEVEL_1_PARTS, LEVEL_1_NESTED = 64 * 1024, 1024**2, 384, 8
-"""These lower limits apply while a store is at feature level 1."""
+"""The lower limits of a store at feature level 1."""
 TTL_SECONDS_MAX: Final = 9_000_000_000
 SHOWN_BYTES_MAX: Final = 80
 ADDRESS_CHARACTERS_MAX: Final = 300
@@ -59,7 +59,7 @@ EQUAL, GREATER, LESS, NOT_EQUAL = range(4)
 
 
 class Range(NamedTuple):
-    """This operation reads a key, or a range of keys."""
+    """Reads a key, or a range of keys."""
 
     key: bytes
     end: bytes | None = None
@@ -78,7 +78,7 @@ class Range(NamedTuple):
 
 
 class Put(NamedTuple):
-    """This operation writes a key."""
+    """Writes a key."""
 
     key: bytes
     value: bytes
@@ -90,7 +90,7 @@ class Put(NamedTuple):
 
 
 class Delete(NamedTuple):
-    """This operation deletes a key, or a range of keys."""
+    """Deletes a key, or a range of keys."""
 
     key: bytes
     end: bytes | None = None
@@ -98,8 +98,7 @@ class Delete(NamedTuple):
 
 
 class Compare(NamedTuple):
-    """This is one condition of a transaction. With an `end`, it must hold for every key of the
-    range."""
+    """One condition of a transaction. With an `end`, it must hold for every key of the range."""
 
     key: bytes
     end: bytes | None
@@ -109,8 +108,7 @@ class Compare(NamedTuple):
 
 
 class Txn(NamedTuple):
-    """This transaction applies `then` if all conditions hold, and `otherwise` if not. All its
-    changes share one revision."""
+    """Applies `then` if all conditions hold, and `otherwise` if not, all in one revision."""
 
     conditions: tuple[Compare, ...]
     then: tuple[Operation, ...]
@@ -118,21 +116,21 @@ class Txn(NamedTuple):
 
 
 class Compact(NamedTuple):
-    """This operation deletes the history before `revision`."""
+    """Deletes the history before `revision`."""
 
     revision: int
 
 
 class Grant(NamedTuple):
-    """This operation creates a lease with the given id."""
+    """Creates a lease with the given id."""
 
     lease: int
     ttl: int
-    """This is the lease's time-to-live in seconds."""
+    """In seconds."""
 
 
 class Revoke(NamedTuple):
-    """This operation revokes a lease, and deletes its keys."""
+    """Revokes a lease, and deletes its keys."""
 
     lease: int
 
@@ -144,8 +142,7 @@ class Expire(NamedTuple):
 
 
 class OpenSession(NamedTuple):
-    """This operation opens a session, in which retried writes are applied only once. The answer is
-    the session's id."""
+    """Opens a session, in which retried writes are applied only once. The answer is its id."""
 
 
 class FoundMembers(NamedTuple):
@@ -156,20 +153,20 @@ class FoundMembers(NamedTuple):
 
 
 class AddMember(NamedTuple):
-    """This operation adds a member to the store. The answer is the new member's node id."""
+    """Adds a member to the store. The answer is its node id."""
 
     address: str
 
 
 class JoinMember(NamedTuple):
-    """This operation records the directory id of an added member, at that member's first start."""
+    """Records the directory id of an added member, at its first start."""
 
     address: str
     directory: bytes
 
 
 class RemoveMember(NamedTuple):
-    """This operation removes a member from the store."""
+    """Removes a member from the store."""
 
     node: int
     replace: bool
@@ -177,15 +174,17 @@ class RemoveMember(NamedTuple):
 
 
 class UpdateMember(NamedTuple):
-    """This operation changes the address of a member."""
+    """Changes the address of a member."""
 
     node: int
     address: str
 
 
 class CallObjects(NamedTuple):
-    """This operation calls methods, in order, on an application's replicated Python objects, as
-    PySyncObj does. Every member runs the calls through `machine.ReplicatedObjects`."""
+    """Calls methods of an application's replicated Python objects, in order, as PySyncObj does.
+
+    Every member runs the calls through `machine.ReplicatedObjects`.
+    """
 
     calls: Sequence[Sequence[Any]]
     """Each call is the name of a method, and its encoded arguments."""
@@ -451,8 +450,7 @@ def shown(key: bytes) -> str:
 
 @dataclass(frozen=True, slots=True)
 class _Address:
-    """This schema validates a member's address, which must be `host:port` in its canonical spelling
-    (as the function `normal` returns it)."""
+    """The schema of a member's address: `host:port`, spelled as `normal` returns it."""
 
     is_new: bool = False
     """If this is True, the address is being added to the list of members, and a host with a colon

@@ -1,5 +1,4 @@
-"""This module tracks clients' requests that wait for a majority of the members, and limits their
-number, size and time."""
+"""Limits the number, size and duration of clients' requests that wait for a majority."""
 
 from __future__ import annotations
 
@@ -19,7 +18,7 @@ in the buffer to the leader."""
 
 @dataclass(slots=True)
 class _PendingRequest:
-    """This is one request that waits for a majority, with the callbacks that abandon it."""
+    """A request that waits for a majority, with the callbacks that abandon it."""
 
     client: Hashable
     give_up: Callable[[], object]
@@ -29,7 +28,7 @@ class _PendingRequest:
 
 
 class PendingRequests:
-    """This tracks the requests of one member's clients while they wait for a majority."""
+    """The requests of one member's clients that wait for a majority."""
 
     def __init__(self, reactor: Reactor) -> None:
         self._reactor = reactor

@@ -1,4 +1,4 @@
-"""This module makes reads linearizable on any member, with Raft's ReadIndex.
+"""Linearizable reads on any member, with Raft's ReadIndex.
 
 The leader confirms its leadership with a majority, and returns its applied index. Once this member
 has applied that index, its state contains every write that was acknowledged before the read. Reads
@@ -35,7 +35,7 @@ Told = Callable[[], None]
 
 
 class Reads:
-    """This makes one member's reads wait until its state is known to be current."""
+    """Makes one member's reads wait until its state is known to be current."""
 
     def __init__(
         self, reactor: Reactor, rpc: Rpc, replica: MachineReplica[Any], me: ReplicaId, joined: bool
@@ -51,8 +51,7 @@ class Reads:
         """All writes that were acknowledged before this time are applied on this member. It is None
         until the first read is confirmed."""
         self._began_behind: bool | None = True if joined else None
-        """This says whether the store had data when this member started. It is None until the log
-        has been read."""
+        """Whether the store had data when this member started; None until the log has been read."""
         self._confirming = False
         self._unconfirmed: list[Callable[[bool], None]] = []
         """On the leader, these callbacks of linearizable reads wait for the next ReadIndex round,

@@ -1,4 +1,4 @@
-"""This module serves the store to clients in other processes, as these operations of `Rpc`:
+"""Serves the store to clients in other processes, as these operations of `Rpc`:
 
 | Operation       | Argument                       | Answer                                    |
 |-----------------|--------------------------------|-------------------------------------------|
@@ -112,7 +112,7 @@ _WATCH: Final = tuple_of(
 
 
 class _Watch:
-    """This holds a client's watcher, and its pending long poll for changes, if any."""
+    """A client's watcher, and its pending long poll for changes, if any."""
 
     def __init__(self, client: int) -> None:
         self.client = client
@@ -126,8 +126,7 @@ class _Watch:
 
 
 class StoreService:
-    """This serves all clients of one member. In RPCs, a client's node id is the number of its
-    connection."""
+    """Serves all clients of one member. In RPCs, a client's node id is its connection's number."""
 
     def __init__(
         self,

@@ -1,4 +1,4 @@
-"""This module defines the store's snapshot files, and turns a saved state into a new store.
+"""The store's snapshot files, and how a saved state becomes a new store.
 
 A file consists of MAGIC, the parts of a snapshot of the state machine, and a CRC-32C of everything
 before it. A member sends the parts one by one, and each takes a few milliseconds.
@@ -113,7 +113,7 @@ def _cut(parts: Iterator[bytes]) -> Iterator[bytes]:
 
 
 class SnapshotDownloads:
-    """This keeps the snapshots that clients are downloading from one member, one per client."""
+    """The snapshots that clients are downloading from one member, one per client."""
 
     def __init__(self, reactor: Reactor, machine: StoreMachine) -> None:
         self._reactor = reactor

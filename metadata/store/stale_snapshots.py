@@ -1,4 +1,4 @@
-"""This module saves a member that has no majority, or is stopped, by copying its whole log.
+"""Saves a member that has no majority, or is stopped, by copying its whole log.
 
 The applied state would not be enough: the member may not have heard of the last commits, and after
 a restart it knows of none. Such a snapshot is called stale. It may lack acknowledged writes that

@@ -1,4 +1,4 @@
-"""This module defines the TLS options of a store's member or client."""
+"""The TLS options of a store's member or client."""
 
 from __future__ import annotations
 
@@ -15,8 +15,7 @@ MEMBER_URI: Final = "quorate:member"
 
 @dataclass(frozen=True, kw_only=True)
 class Tls:
-    """These options name the certificates for TLS, as PEM files. The files are read again every few
-    seconds, for new connections.
+    """The PEM files for TLS. They are read again every few seconds, for new connections.
 
     A member needs `cert_file`, with the host names that clients connect to. Other members accept
     that certificate if it has the URI `quorate:member`, or a common name in their
@@ -24,13 +23,12 @@ class Tls:
     """
 
     cert_file: str | PathLike[str] = ""
-    """This file has the process's own certificate, followed by those of intermediate CAs."""
+    """The process's own certificate, followed by those of intermediate CAs."""
     key_file: str | PathLike[str] = ""
-    """This file has the certificate's private key, unless the key is in `cert_file`."""
+    """The certificate's private key, unless it is in `cert_file`."""
     key_password: str = field(default="", repr=False)
     trusted_ca_file: str | PathLike[str] = ""
-    """This file has the CAs that verify the other side. Without it, a client trusts the system's
-    CAs."""
+    """The CAs that verify the other side. Without it, a client trusts the system's CAs."""
     client_cert_auth: bool = False
     """If a member sets this, clients need a certificate, whose common name is their user."""
     peer_cert_allowed_cn: Sequence[str] = ()

@@ -1,5 +1,4 @@
-"""This module raises a store's feature level (`state.feature_levels`) as soon as all members
-support it.
+"""Raises a store's feature level (`state.feature_levels`) as soon as all members support it.
 
 The leader repeatedly asks every member for its highest level, and writes an empty entry of the
 lowest of those. A member that is down keeps the level where it is. There are two RPCs:
@@ -36,12 +35,11 @@ RETRY_US: Final = 100_000
 
 
 class Support(NamedTuple):
-    """This is the result of asking all members which feature levels (versions of the log's format)
-    they support: the highest level that all of them do, and why it is not higher."""
+    """The highest feature level that all members support."""
 
     level: int
     obstacle: str = ""
-    """This explains to an operator why the level is not higher."""
+    """Why the level is not higher, for an operator."""
 
 
 OnSupport = Callable[[Support], None]
@@ -73,8 +71,7 @@ def ask_members(rpc: Rpc, members: Iterable[ListedMember], on_support: OnSupport
 
 
 class Upgrades:
-    """This raises the store's feature level while its member leads, and lets writes wait for a
-    level that they need."""
+    """Raises the level while this member leads, and lets writes wait for a level that they need."""
 
     def __init__(
         self,
@@ -93,11 +90,10 @@ class Upgrades:
         self._ask_support = ask_support
         self._polling = PeriodicTask(reactor, "store upgrade", self._poll)
         self._proposed = (0, 0)
-        """This is the term and the feature level of the last proposal, which is not repeated."""
+        """The term and level of the last proposal, which is not repeated."""
         self._applied = LEVEL_MIN
         self.on_raised: Callable[[], None] = lambda: None
-        """This is called when the member has applied a higher feature level, also after a
-        restart."""
+        """Called when the member has applied a higher feature level, also after a restart."""
         rpc.serve(SUPPORTED, ANYTHING, lambda sender, _, on_answer: on_answer(RpcAnswer(LEVEL_MAX)))
         rpc.serve(RAISE, Int(1), self._serve_raise)
         replica.watch_leadership(lambda state: self._leadership())

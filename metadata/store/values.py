@@ -1,5 +1,5 @@
-"""This module has the types of the store's public API: keys with their values, events, and the
-conditions and operations of transactions."""
+"""The types of the store's public API: keys with their values, events, and the conditions and
+operations of transactions."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ Key = str | bytes
 
 
 class _Lease(Protocol):
-    """This matches a lease from `Store.lease` in any of the APIs: trio, asyncio or threads."""
+    """A lease from `Store.lease` in any of the APIs: trio, asyncio or threads."""
 
     @property
     def id(self) -> int: ...
@@ -39,22 +39,22 @@ LeaseOrId = _Lease | int
 
 
 class KeyValue(NamedTuple):
-    """This is one version of a key, with its value."""
+    """One version of a key, with its value."""
 
     key: bytes
     value: bytes
     created: int
     """The key was created in this revision."""
     modified: int
-    """This value was written in this revision."""
+    """The revision in which this value was written."""
     version: int
-    """This counts the key's writes since its creation, starting at 1."""
+    """The number of the key's writes since its creation, from 1."""
     lease: int
-    """This is the id of the key's lease, or 0 if it has none."""
+    """The id of the key's lease, or 0 if it has none."""
 
 
 class KeyValues(list[KeyValue]):
-    """This list has the keys that `Store.range` has read, in order."""
+    """The keys that `Store.range` has read, in order."""
 
     revision: int = 0
     """The keys were read as of this revision. Pass it to `watch` as `after` to get all later
@@ -62,23 +62,22 @@ class KeyValues(list[KeyValue]):
 
 
 class Permission(NamedTuple):
-    """This is a role's permission on a range of keys."""
+    """A role's permission on a range of keys."""
 
     access: str
-    """This is "read", "write" or "readwrite"."""
+    """One of "read", "write" and "readwrite"."""
     key: bytes
     end: bytes | None
-    """This is the range's exclusive end. None means only `key`, and b"" all keys from `key` on."""
+    """Exclusive. None means only `key`, and b"" all keys from `key` on."""
 
 
 class MemberStatus(NamedTuple):
-    """This describes one member of the store, as the answering member sees it."""
+    """One member of the store, as the answering member sees it."""
 
     node: int
     address: str
     votes: bool
-    """This says whether the member is a voter. A new member becomes one after it has started and
-    caught up."""
+    """A new member becomes a voter after it has started and caught up."""
     leads: bool
     reachable: bool
 
@@ -88,59 +87,57 @@ class Event(NamedTuple):
 
     key: bytes
     value: bytes | None
-    """This is the key's new value, or None if the key was deleted."""
+    """The new value, or None if the key was deleted."""
     revision: int
     current: KeyValue | None
     previous: KeyValue | None
-    """This is the key's previous version, if there was one."""
+    """The key's previous version, if there was one."""
 
 
 class TxnResult(NamedTuple):
     """`Store.txn` returns this result of a transaction."""
 
     succeeded: bool
-    """This is True if all conditions held, so that `then` was applied instead of `otherwise`."""
+    """True if all conditions held, so that `then` was applied instead of `otherwise`."""
     results: list[Any]
-    """This has one result for each applied operation: a list of KeyValue for a read, the number of
-    deleted keys for a delete, and None for a put."""
+    """One for each applied operation: a list of KeyValue for a read, the number of deleted keys for
+    a delete, and None for a put."""
     revision: int
 
 
 class LeaseStatus(NamedTuple):
-    """This describes a lease as the store's leader sees it."""
+    """A lease, as the store's leader sees it."""
 
     id: int
     ttl: int
-    """This is the granted time-to-live in seconds."""
+    """As granted, in seconds."""
     left_s: float
     """The lease expires after this many seconds, unless it is kept alive."""
     keys: int
-    """This many keys are attached to the lease."""
+    """The number of attached keys."""
 
 
 class Status(NamedTuple):
-    """This is the status of one member. It is available even without a majority."""
+    """The status of one member, which is available even without a majority."""
 
     member: int
     leader: int | None
-    """This is the leader's node id, or None if this member knows no leader."""
+    """A node id, or None if this member knows no leader."""
     revision: int
     compacted: int
-    """This is the oldest revision that can be read, or 0 if nothing was compacted yet."""
+    """The oldest revision that can be read, or 0 before the first compaction."""
     keys: int
     leases: int
     bytes_used: int
     """Keys, values, their history, and leases count this many bytes towards the quota."""
     quota_bytes: int
     age_ms: int | None
-    """This bounds how stale the member's data is: it has applied every write that was acknowledged
-    more than this many milliseconds ago. It is None until the leader has confirmed a read for this
-    member."""
+    """A bound on staleness: the member has applied every write that was acknowledged longer ago
+    than this. None until the leader has confirmed a read for this member."""
     feature_level: int = 1
-    """This level says which formats the members may use. It rises once all of them support a higher
-    one."""
+    """Which formats the members may use. It rises once all of them support a higher one."""
     warnings: Sequence[str] = ()
-    """These sentences name the requests and periodic tasks that recently failed with an unexpected
+    """Sentences on the requests and periodic tasks that recently failed with an unexpected
     exception."""
 
 
@@ -148,8 +145,7 @@ class Saved(int):
     """`Store.save` returns this integer, the size of the snapshot file in bytes."""
 
     stale: bool = False
-    """This is True if no majority has confirmed the snapshot, so that it may lack acknowledged
-    writes."""
+    """True if no majority has confirmed the snapshot, so that it may lack acknowledged writes."""
 
 
 def as_bytes(key: Key) -> bytes:

@@ -1,4 +1,4 @@
-"""This module keeps the watchers of one member, and wakes them when their keys change.
+"""Keeps the watchers of one member, and wakes them when their keys change.
 
 A watcher has a range, and the next revision to read. Nothing is queued for it: it is woken, and
 reads the keyspace's shared history. A watcher that falls behind that history gets an error with the
@@ -41,7 +41,7 @@ fail, as they must."""
 
 
 class Changes(NamedTuple):
-    """This has the changes that one revision has made within a watcher's range."""
+    """The changes that one revision has made within a watcher's range."""
 
     revision: int
     changes: Iterable[Change]
@@ -59,7 +59,7 @@ def check_watchable(after: int, current: int) -> None:
 
 
 class Watcher:
-    """This is one watch's range and its position in the history. `StoreWatchers.add` creates it."""
+    """One watch's range and its position in the history, from `StoreWatchers.add`."""
 
     __slots__ = ("key", "end", "next", "wake", "owes_progress", "_watchers")
 
@@ -74,10 +74,10 @@ class Watcher:
         self.key = key
         self.end = end
         self.next = after + 1
-        """This is the next revision that the watcher has to read."""
+        """The next revision to read."""
         self.wake = wake
         self.owes_progress = False
-        """This is set when the watcher is woken to report its progress."""
+        """Set when the watcher is woken to report its progress."""
         self._watchers = watchers
 
     def take(self) -> list[Changes]:
@@ -98,32 +98,30 @@ class Watcher:
 
 
 class StoreWatchers:
-    """This holds all watchers of one member, indexed by their keys, prefixes and ranges."""
+    """All watchers of one member, indexed by their keys, prefixes and ranges."""
 
     def __init__(self, machine: StoreMachine, history_revisions: int = 10_000) -> None:
         self._kept = history_revisions
         self._report_after = history_revisions // REPORTS
         self._reported = OrderedDict[Watcher, int]()
-        """This has the revision at which each watcher was last woken to report its progress, the
-        oldest first."""
+        """The revision at which each watcher was last woken to report its progress, the oldest
+        first."""
         self._machine = machine
         self._told = machine.keys.revision
         """Watchers have been woken for all changes up to this revision."""
         self._of_keys: dict[bytes, dict[Watcher, None]] = {}
         self._of_prefixes: dict[bytes, dict[Watcher, None]] = {}
         self._lengths: Counter[int] = Counter()
-        """This counts the distinct watched prefixes of each length."""
+        """The number of distinct watched prefixes of each length."""
         self._of_ranges: dict[bytes, dict[Watcher, None]] = {}
-        """This has the watchers of ranges that are neither one key nor a prefix, by their first
-        key."""
+        """The watchers of ranges that are neither one key nor a prefix, by their first key."""
         self._count = 0
         self._woken: dict[Watcher, None] = {}
-        """These watchers were woken, and have not read all changes yet."""
+        """Watchers that were woken, and have not read all changes yet."""
         self._stalled: dict[Watcher, None] = {}
-        """These watchers tried to read while the state machine was busy, and must be woken
-        again."""
+        """Watchers that tried to read while the state machine was busy, and must be woken again."""
         self._last_read: tuple[object, ChangeList] | None = None
-        """This caches the changes that were read last, because many watchers want the same ones."""
+        """The changes that were read last, cached because many watchers want the same ones."""
 
     def __len__(self) -> int:
         return self._count

@@ -1,4 +1,4 @@
-"""This module forwards a member's pending writes to the leader, and finds their answers.
+"""Forwards a member's pending writes to the leader, and finds their answers.
 
 Every member applies every write, so the answer appears on this member, whichever member proposed
 it. A write is sent again when the leader changes, or has not acknowledged it for a while. Its
@@ -58,16 +58,15 @@ NOT_LEADER: Final = "NOT_LEADER"
 Key = tuple[int, int]
 """A write is identified by its session, and its number in that session."""
 OnAnswer = Callable[[Answer, bool], None]
-"""This callback gets a write's answer, and whether the write was sent more than once."""
+"""Gets a write's answer, and whether the write was sent more than once."""
 OnTaken = Callable[[bool], None]
-"""This callback tells the sender of some writes whether the leader has accepted them. It gets
-False if the leader cannot propose them. It gets True each time a Raft proposal that may contain
-some of them has finished, successfully or not. The writes' results only become known when they
-are applied."""
+"""Tells the sender of some writes whether the leader has accepted them. It gets False if the leader
+cannot propose them. It gets True each time a Raft proposal that may contain some of them has
+finished, successfully or not. The writes' results only become known when they are applied."""
 
 
 class _PendingWrite:
-    """This is a write that waits for its answer. `sent` counts its attempts."""
+    """A write that waits for its answer. `sent` counts its attempts."""
 
     __slots__ = ("on_answer", "sent", "write")
 
@@ -88,7 +87,7 @@ class _Proposals:
         self._machine = machine
         self._uncommitted = 0
         self._writes: list[bytes] = []
-        """These writes wait for the next log entry."""
+        """Waiting for the next log entry."""
         self._senders: list[OnTaken] = []
         self._timer: Timer | None = None
         self.skips_after_restore = False
@@ -154,7 +153,7 @@ class _Proposals:
 
 
 class Writes:
-    """This sends one member's writes to the leader, and retries them until they are answered."""
+    """Sends one member's writes to the leader, and retries them until they are answered."""
 
     def __init__(
         self, reactor: Reactor, rpc: Rpc, replica: MachineReplica[None], me: int, upgrades: Upgrades
@@ -165,10 +164,10 @@ class Writes:
         self._replica = replica
         self._me = me
         self._waiting: dict[Key, _PendingWrite] = {}
-        """This has all pending writes, the oldest first."""
+        """All pending writes, the oldest first."""
         self._unsent: dict[Key, _PendingWrite] = {}
         self._held: dict[Key, _PendingWrite] = {}
-        """These writes wait until the store has the feature level that they need."""
+        """Writes that wait until the store has the feature level that they need."""
         self._scheduled = False
         self.given_up = 0
         self._led_by: tuple[int, int] | None = None
@@ -319,9 +318,11 @@ class Writes:
 
 
 class _Receipt:
-    """This is the leader's acknowledgement of a batch of writes that another member has forwarded.
+    """The leader's acknowledgement of a batch of forwarded writes.
+
     It is sent once: when the batch's Raft proposal has finished, or after TAKEN_US if that is
-    earlier."""
+    earlier.
+    """
 
     def __init__(self, reactor: Reactor, on_reply: OnReply) -> None:
         self._on_reply = on_reply

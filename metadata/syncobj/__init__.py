@@ -1,5 +1,5 @@
-"""This package is a drop-in replacement for the library PySyncObj, which replicates Python objects
-with Raft. Programs only change their import line.
+"""A drop-in replacement for PySyncObj, the library that replicates Python objects with Raft.
+Programs only change their import line.
 
 It runs on quorate's embedded key-value store (`metadata.store`), and each process of the program is
 a member of that store's Raft group. A call of a replicated method is a write to the store: it is

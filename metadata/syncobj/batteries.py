@@ -1,5 +1,5 @@
-"""This module offers PySyncObj's ready-made replicated data types, such as `ReplDict` and
-`ReplQueue`. `ReplList` and `ReplSet` are subclasses that fix bugs in `pop`."""
+"""PySyncObj's ready-made replicated types, such as `ReplDict` and `ReplQueue`. `ReplList` and
+`ReplSet` are subclasses that fix bugs in `pop`."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ __all__ = [
 
 
 class ReplList(batteries.ReplList):  # type: ignore[misc]
-    """This replicated list's `pop` defaults to the last item, which PySyncObj only documents."""
+    """A replicated list whose `pop` defaults to the last item, which PySyncObj only documents."""
 
     @replicated  # type: ignore[untyped-decorator]
     def pop(self, position: int | None = None) -> Any:
@@ -37,7 +37,7 @@ class ReplList(batteries.ReplList):  # type: ignore[misc]
 
 
 class ReplSet(batteries.ReplSet):  # type: ignore[misc]
-    """This replicated set's `pop` removes the same element on every member, unlike PySyncObj's."""
+    """A replicated set whose `pop` removes the same element on every member, unlike PySyncObj's."""
 
     @replicated  # type: ignore[untyped-decorator]
     def pop(self) -> Any:

@@ -1,6 +1,8 @@
-"""This module runs the Raft member behind a `SyncObj`, which is a member of quorate's embedded
-key-value store. It queues the calls of replicated methods from all threads, and writes them to the
-Raft log in order."""
+"""Runs the member of the key-value store that is behind a `SyncObj`.
+
+It queues the calls of replicated methods from all threads, and writes them to the Raft log in
+order.
+"""
 
 from __future__ import annotations
 
@@ -30,8 +32,7 @@ from raftlog.types import Role
 log = get_logger()
 
 CALL_BYTES: Final = 200
-"""This is the estimated overhead of one method call in a Raft entry, in bytes, besides the method's
-name and arguments."""
+"""The estimated overhead of one call in a Raft entry, besides the method's name and arguments."""
 ARGUMENTS_BYTES_MAX: Final = 1024 * 1024
 BATCH_MAX: Final = 1000
 """At most this many calls of replicated methods share one Raft entry, because applying them blocks
@@ -39,11 +40,11 @@ the event loop."""
 QUEUE_BYTES_MAX: Final = 64 * 1024 * 1024
 """Queued arguments may total this many bytes; `commandsQueueSize` limits the count of calls."""
 OnDone = Callable[[Any, int], None]
-"""This is PySyncObj's callback, which gets a call's result and a FAIL_REASON."""
+"""PySyncObj's callback, which gets a call's result and a FAIL_REASON."""
 
 
 _STATES: Final = {Role.FOLLOWER: 0, Role.PRE_CANDIDATE: 0, Role.CANDIDATE: 1, Role.LEADER: 2}
-"""This maps Raft's roles to the numbers by which PySyncObj reports them."""
+"""The numbers by which PySyncObj reports Raft's roles."""
 
 
 def tell(hearer: Callable[..., object] | None, *what: Any) -> None:
@@ -58,15 +59,13 @@ def tell(hearer: Callable[..., object] | None, *what: Any) -> None:
 
 
 class MemberLocation(NamedTuple):
-    """This gives a member's data directory, its own address and the addresses of its peers."""
-
     directory: str
     address: str
     peers: Sequence[str]
 
 
 class PendingCall:
-    """This is a call of a replicated method that has no result yet."""
+    """A call of a replicated method that has no result yet."""
 
     __slots__ = ("arguments", "method", "on_done")
 
@@ -77,8 +76,7 @@ class PendingCall:
 
 
 class Batch:
-    """This holds the calls of replicated methods that are written as one Raft entry. It is also the
-    callback for that write, and passes each call its own result."""
+    """The calls of one Raft entry. As that write's callback, it gives each call its result."""
 
     __slots__ = ("_host", "calls")
 
@@ -111,8 +109,7 @@ class Batch:
 
 
 class SyncObjHost:
-    """This runs the Raft member behind a `SyncObj` in a trio event loop, and queues the calls of
-    replicated methods until they are written to the Raft log."""
+    """Runs the member on trio, and queues calls until they are written to the Raft log."""
 
     def __init__(
         self,
@@ -125,8 +122,7 @@ class SyncObjHost:
         self.objects = objects
         self.location = location
         self.store: LocalStore | None = None
-        """This is the local member of the key-value store whose Raft log replicates the method
-        calls. It is None until it has been opened."""
+        """The member whose Raft log replicates the calls; None until it is open."""
         self.is_ready = False
         self.failure: BaseException | None = None
         """Once the member has stopped, this is the reason why it accepts no further calls."""
@@ -134,13 +130,13 @@ class SyncObjHost:
         refuse_green_threads()
         self._on_tick = on_tick
         self._lock = threading.Lock()
-        """This lock protects the queue of calls and its byte count."""
+        """Protects the queue of calls and its byte count."""
         self._calls: deque[PendingCall] = deque()
         self._bytes = 0
-        """This counts the bytes of the queued calls' arguments."""
+        """The size of the queued calls' arguments."""
         self._under_way: Batch | None = None
-        """This is the batch of method calls that is being written to the Raft log, or None. Only
-        one is in flight at a time, so that calls are applied in order."""
+        """The batch that is being written. Only one is in flight, so that calls are applied in
+        order."""
         self._scheduled = False
         self._scope = trio.CancelScope()
         self._closing = False

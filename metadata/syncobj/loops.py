@@ -1,5 +1,5 @@
-"""This module runs the event loop of a `SyncObj`'s Raft member: either in a background thread, or
-bit by bit in the program's own thread whenever that calls `doTick`."""
+"""The event loop of a `SyncObj`'s member: in a background thread, or bit by bit in the program's
+own thread whenever that calls `doTick`."""
 
 from __future__ import annotations
 
@@ -20,9 +20,7 @@ BUSY_S = 0.01
 
 
 class Loop(Protocol):
-    """This is the interface of the trio event loop that runs a `SyncObj`'s Raft member.
-    `ThreadLoop` runs it in the background, and `TickedLoop` within the program's calls of
-    `doTick`."""
+    """What `ThreadLoop` and `TickedLoop` have in common."""
 
     thread: threading.Thread | None
 
@@ -37,8 +35,7 @@ class Loop(Protocol):
 
 
 class ThreadLoop:
-    """This runs the event loop of a `SyncObj`'s Raft member in a background thread. It is used with
-    `autoTick=True`, where the program does not call `doTick`."""
+    """Runs the member in a background thread, for `autoTick=True`."""
 
     def __init__(self, main: Main) -> None:
         self._main = main
@@ -58,7 +55,7 @@ class ThreadLoop:
 
 
 class TickedLoop:
-    """This runs the member in the thread that calls `doTick`, using trio's guest mode."""
+    """Runs the member in the thread that calls `doTick`, with trio's guest mode."""
 
     def __init__(self, main: Main) -> None:
         self._main = main
@@ -68,8 +65,8 @@ class TickedLoop:
         """True if Ctrl-C has ended the trio event loop. The current `tick` then raises
         KeyboardInterrupt in the program."""
         self._runner: Any = None
-        """This is trio's internal runner object for the event loop. Trio keeps it in a thread-local
-        variable, so it is saved here in case another thread has to finish the loop."""
+        """trio's internal runner. trio keeps it in a thread-local variable, so it is saved here in
+        case another thread has to finish the loop."""
         self._hooks = sys.get_asyncgen_hooks()
         self.thread: threading.Thread | None = None
 

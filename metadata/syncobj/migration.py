@@ -1,4 +1,4 @@
-"""This module moves a program's state from PySyncObj to this package."""
+"""Moves a program's state from PySyncObj to this package."""
 
 from __future__ import annotations
 

@@ -1,5 +1,4 @@
-"""This module applies committed method calls to a `SyncObj`'s replicated objects. It is part of the
-Raft state machine of the embedded key-value store.
+"""Applies committed calls to a `SyncObj`'s objects, as part of the store's state machine.
 
 A call in the log is the name of a method, such as `ReplDict[0].set_v1`, and its arguments. Every
 member runs the method, and so computes its result or exception itself. If the method calls other
@@ -83,36 +82,35 @@ def versions_of(kind: Any) -> dict[str, dict[int, Callable[..., Any]]]:
 
 
 class ObjectTable:
-    """This holds all replicated objects of one program, and applies committed calls to them.
+    """All replicated objects of one program, to which it applies committed calls.
 
     It implements `machine.ReplicatedObjects`. The objects' methods run in the loop's thread.
     """
 
     def __init__(self) -> None:
         self.applied = 0
-        """This counts the calls that have been applied."""
+        """The number of applied calls."""
         self.version = 0
         """The members have agreed on this code version; later versions of methods are not called
         yet."""
         self.newest = 0
-        """This is the highest version of any method that this program has."""
+        """The highest version of any method that this program has."""
         self.on_digests: Callable[[int, dict[str, int]], None] = lambda applied, digests: None
-        """This callback gets the number of applied calls and each object's checksum, whenever
-        checksums have been computed. The leader sends them to the other members to detect
-        divergence."""
+        """Called with the number of applied calls and each object's checksum, whenever checksums
+        have been computed. The leader sends them to the other members to detect divergence."""
         self.on_version: Callable[[int, int], None] = lambda old, new: None
         self.differing: set[str] = set()
-        """This names the objects whose checksum has differed from the leader's."""
+        """The names of the objects whose checksum has differed from the leader's."""
         self._objects: dict[str, Replicated] = {}
         self._methods: dict[str, tuple[Replicated, Callable[..., Any]]] = {}
         self._names: dict[int, str] = {}
-        """This maps each object's `id()` to its name."""
+        """By each object's `id()`."""
         self._digests: tuple[int, dict[str, int]] = (0, {})
         self._compare_at = COMPARED_AFTER
         self._replacing: list[bytes] = []
-        """This collects the parts of a state file that will replace the state of all objects."""
+        """The parts so far of a state file that will replace the state of all objects."""
         self._applying: int | None = None
-        """This is the id of the thread that is running a replicated method, or None."""
+        """The id of the thread that is running a replicated method, if any."""
 
     def add(self, name: str, target: Replicated) -> None:
         """Add an object, before the first call. Its name must be the same on every member."""
@@ -400,7 +398,7 @@ def _error(name: str, arguments: list[Any]) -> Exception:
 
 
 class Raised:
-    """This wraps the exception that a replicated method raised, to tell it from a result."""
+    """Wraps the exception of a replicated method, to tell it from a result."""
 
     def __init__(self, error: Exception) -> None:
         self.error = error

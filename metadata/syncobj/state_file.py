@@ -1,4 +1,4 @@
-"""This module defines the file format in which `migration` exports a program's state."""
+"""The file format in which `migration` exports a program's state."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module takes snapshots of replicated objects: it copies at once, and encodes in pieces.
+"""Snapshots of replicated objects, which are copied at once and encoded in pieces.
 
 Methods continue to run while a snapshot is written. `marshal` is only used for fast copies in
 memory; its output never leaves the process.
@@ -21,7 +21,7 @@ PIECE: Final = 500
 """For a snapshot, a large dict, list, set or deque is split into chunks of at most this many
 elements, which are encoded separately."""
 _WITHOUT_REFERENCES: Final = 2
-"""This version of marshal's format has no references, so its output depends only on values."""
+"""A version of marshal's format whose output depends only on values."""
 
 
 def captured(state: Mapping[str, Any]) -> Iterator[bytes]:

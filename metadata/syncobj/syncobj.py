@@ -1,5 +1,4 @@
-"""This module implements the class `SyncObj` of the library PySyncObj on the Raft log of quorate's
-embedded key-value store.
+"""PySyncObj's class `SyncObj`, on the Raft log of the embedded key-value store.
 
 An instance of a subclass of `SyncObj` is replicated, and so are the objects that it gets as
 `consumers`: calls of their `@replicated` methods go through the log, and every member applies them
@@ -45,7 +44,7 @@ PART_BYTES: Final = 512 * 1024
 
 
 class SyncObjConf(config.SyncObjConf):  # type: ignore[misc]
-    """This has PySyncObj's settings, some without effect here, plus `directory` and `fsync`."""
+    """PySyncObj's settings, some without effect here, plus `directory` and `fsync`."""
 
     def __init__(self, **settings: Any) -> None:
         """Accept PySyncObj's settings, and two new ones.
@@ -78,7 +77,7 @@ class SyncObjConf(config.SyncObjConf):  # type: ignore[misc]
 
 
 class _SyncCall:
-    """This callback receives a call's result, and wakes the thread that waits for it."""
+    """A callback that receives a call's result, and wakes the thread that waits for it."""
 
     __slots__ = ("_lock", "reason", "result")
 
@@ -102,7 +101,7 @@ def _nobody(result: Any, reason: int) -> None:
 
 
 class _Method(NamedTuple):
-    """This identifies a replicated method, and whether its calls wait for the result by default."""
+    """A replicated method, and whether its calls wait for the result by default."""
 
     kind: type[Any]
     name: str
@@ -150,9 +149,10 @@ def _code_of_sync() -> object:
 
 
 class _StartAfterInit(ABCMeta):
-    """This metaclass starts a `SyncObj`'s Raft member only after the subclass's `__init__` has
-    returned. Otherwise the assignments in `__init__` could overwrite state that was restored from
-    the log."""
+    """Starts a `SyncObj`'s member only after the subclass's `__init__` has returned.
+
+    Otherwise the assignments in `__init__` could overwrite state that was restored from the log.
+    """
 
     def __call__(cls, *arguments: Any, **named: Any) -> Any:
         program = super().__call__(*arguments, **named)

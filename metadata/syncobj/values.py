@@ -1,4 +1,4 @@
-"""This module encodes Python's built-in types as CBOR, preserving them, and refuses others.
+"""Encodes Python's built-in types as CBOR, preserving them, and refuses others.
 
 Besides what `raftlog.untrusted_cbor` allows there are floats, numbers of any size, maps with any
 keys, and tags for tuples, sets and deques. Tuples must not become lists after a snapshot, because a
@@ -23,8 +23,8 @@ _TUPLE: Final = 40_001
 _FROZENSET: Final = 40_002
 _DEQUE: Final = 40_003
 _WILD: Final = 40_004
-"""This CBOR tag marks text with lone surrogates, which UTF-8 cannot encode, but which file names
-and JSON may contain."""
+"""The CBOR tag of text with lone surrogates, which UTF-8 cannot encode, but which file names and
+JSON may contain."""
 _BIGNUMS: Final = (2, 3)
 BIGNUMS_MAX: Final = 5_000
 """A call's arguments may have this many integers of over 64 bits. As keys of a dict, more could be
@@ -33,7 +33,7 @@ _SET: Final = 258
 _TAGS: Final = frozenset([_TUPLE, _FROZENSET, _DEQUE, _WILD, _SET, *_BIGNUMS])
 _TAG: Final = 6
 _FLOAT_BYTES: Final = {0xF9: 2, 0xFA: 4, 0xFB: 8}
-"""This maps the first byte of a CBOR float to the size of its payload."""
+"""The size of a CBOR float's payload, by its first byte."""
 SCALARS: Final = frozenset([type(None), bool, int, float, str, bytes])
 _CONTAINERS: Final = frozenset([list, dict, tuple, set, frozenset, deque])
 _SORTABLE: Final = ({int}, {str}, {bytes})

@@ -25,10 +25,10 @@ from metadata.cluster.records import AclSet
 ACLS_MAX: Final = 10_000
 """A cluster has at most this many ACLs, because every broker indexes them in memory."""
 TEXT_CHARACTERS_MAX: Final = 1_000
-"""This limits the length of an ACL's resource name and principal."""
+"""The longest resource name or principal of an ACL."""
 COMPARISONS_MAX: Final = 1_000_000
-"""This limits the number of ACLs times the filters of one request, so that the request blocks the
-event loop for a few tenths of a second at most. Filters for a single ACL do not count."""
+"""The limit on the number of ACLs times the filters of one request, so that it blocks the event
+loop for a few tenths of a second at most. Filters for a single ACL do not count."""
 CLUSTER_NAME: Final = "kafka-cluster"
 
 

@@ -31,16 +31,16 @@ from metadata.cluster.decisions.placement import rack_label
 TOLERANCE = 0.1
 """A broker's bytes and traffic may differ from the mean by this fraction, since they fluctuate."""
 COPYING_COST = 0.02
-"""This is the price of copying data when two brokers swap replicas to even out their load. A swap
-that copies as many bytes as the average broker holds must reduce the imbalance (`_excess`) by more
-than this. Smaller swaps need proportionally less."""
+"""The price of copying data when two brokers swap replicas to even out their load. A swap that
+copies as many bytes as the average broker holds must reduce the imbalance (`_excess`) by more than
+this. Smaller swaps need proportionally less."""
 GAIN_MIN = 1e-9
 """A swap of replicas between two brokers must reduce their imbalance (`_excess`) by more than this,
 so that rounding errors cannot look like progress."""
 CHOICES = 16
 """When a broker must give up a replica, the best of this many candidates is chosen."""
 PARTNERS = 2
-"""This limits the search for a replica that a lightly loaded broker can swap for one of an
+"""The limit of the search for a replica that a lightly loaded broker can swap for one of an
 overloaded broker.
 
 The ideal partner would make the two brokers' loads equal. Balancing tries the nearest replica that
@@ -54,10 +54,9 @@ TopicAndPartition = tuple[str, int]
 """A partition is identified by its topic's name and its number."""
 Nodes = tuple[int, ...]
 _Weighed = tuple[int, TopicAndPartition]
-"""This pairs a partition's bytes or traffic with the partition, for sorting."""
+"""A partition's bytes or traffic, and the partition; for sorting."""
 _NONE: TopicAndPartition = ("", -1)
-"""This placeholder partition has no size or traffic. Swapping a replica with it is a one-way
-move."""
+"""A placeholder without size or traffic. Swapping a replica with it is a one-way move."""
 
 
 class BalancedQuantity(Enum):
@@ -87,7 +86,7 @@ class Load(NamedTuple):
     """A partition's brokers, and the disk space and traffic that each of its replicas needs."""
 
     replicas: Nodes
-    """These are the node ids of the partition's replicas, the preferred leader first."""
+    """Node ids, the preferred leader first."""
     size_bytes: int = 0
     bytes_per_s: int = 0
     is_fixed: bool = False
@@ -153,18 +152,18 @@ class ReplicaLayout:
         self._replicas = {partition: list(load.replicas) for partition, load in partitions.items()}
         self._fixed = {partition for partition, load in partitions.items() if load.is_fixed}
         self._held: dict[int, dict[TopicAndPartition, None]] = {node: {} for node in self._domains}
-        """This has each broker's partitions, in a pseudo-random order that mixes the topics."""
+        """Each broker's partitions, in a pseudo-random order that mixes the topics."""
         self._crowds: dict[TopicAndPartition, dict[str, int]] = {
             partition: {} for partition in partitions
         }
-        """This counts each partition's replicas on each machine and in each rack."""
+        """Each partition's number of replicas on each machine and in each rack."""
         self._topics = Counter[tuple[str, int]]()
-        """This counts each topic's replicas on each broker."""
+        """The number of replicas, by topic and broker."""
         self._loads = {node: [0, 0] for node in self._domains}
-        """This has each broker's stored bytes, and the bytes per second written to it."""
+        """Each broker's stored bytes, and the bytes per second written to it."""
         self._left = defaultdict[tuple[int, int], list[TopicAndPartition]](list)
-        """This maps each (source broker, target broker) pair to the partitions that are still to be
-        examined for a move between them, so that repeated searches do not start over."""
+        """The partitions still to be examined for a move, by (source, target) broker, so that
+        repeated searches do not start over."""
         for partition in sorted(partitions, key=_mixed):
             for node in partitions[partition].replicas:
                 if node in self._domains:
@@ -449,8 +448,8 @@ class ReplicaLayout:
         differ by at most one."""
         leads = dict.fromkeys(self._domains, 0)
         followers: dict[tuple[int, int], dict[TopicAndPartition, None]] = defaultdict(dict)
-        """This maps each pair (preferred leader, follower) of brokers to the partitions whose
-        preferred leadership could pass from the first to the second."""
+        """By (preferred leader, follower): the partitions whose preferred leadership could pass
+        from the first to the second."""
 
         def count(partition: TopicAndPartition, times: int) -> None:
             leader, *others = self._replicas[partition]

@@ -33,7 +33,7 @@ class NewPartitions(NamedTuple):
     topic: str
     total: int
     assignments: Mapping[int, tuple[int, ...]] = _NO_ASSIGNMENTS
-    """This has the node ids for each new partition. If it is empty, the controller chooses them."""
+    """Node ids for each new partition; empty to let the controller choose."""
 
 
 def create_partitions(

@@ -29,12 +29,12 @@ CLIENT_KEYS: Final[Mapping[str, bool]] = {
     REQUEST_PERCENTAGE: False,
     CONTROLLER_MUTATION_RATE: False,
 }
-"""This maps each quota of users and client ids to whether its value must be a whole number."""
+"""The quotas of users and client ids, each with whether it must be a whole number."""
 ADDRESS_KEYS: Final[Mapping[str, bool]] = {CONNECTION_CREATION_RATE: True}
-"""This maps each quota of IP addresses to whether its value must be a whole number."""
+"""The quotas of IP addresses, each with whether it must be a whole number."""
 VALUE_MIN: Final = 0.001
 VALUE_MAX: Final = 2**63
-"""This is Java's largest long, rounded to a float. Operators use it to lift a default quota."""
+"""Java's largest long, rounded to a float. Operators use it to lift a default quota."""
 
 Change = tuple[str, str | None]
 """A key and its new value, a decimal number; None removes the quota."""

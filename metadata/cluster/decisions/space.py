@@ -16,7 +16,7 @@ class Sizes(NamedTuple):
     """Each broker's disk can take this much, counting partial copies of new replicas as free
     space."""
     partitions: Mapping[int, int]
-    """This has each partition's size, by Raft group id."""
+    """Each partition's size, by Raft group id."""
 
 
 class Space:

@@ -27,7 +27,7 @@ from metadata.settings.tiering.url import plain_url
 
 OF_A_RESTORE = (RESTORE_FROM, RESTORE_OFFSETS, RESTORE_INTO)
 _OURS = frozenset([each.name for each in TIERING if not each.kafka])
-"""These tiering settings are not Kafka's, so earlier releases do not know their names."""
+"""The tiering settings that are not Kafka's, whose names earlier releases do not know."""
 _NAMES_SHOWN = 5
 
 

@@ -79,8 +79,7 @@ class NewTopic(NamedTuple):
     partitions: int = -1
     replication_factor: int = -1
     assignments: Mapping[int, tuple[int, ...]] = _NO_ASSIGNMENTS
-    """This has node ids by partition, preferred leader first. If empty, the controller chooses
-    them."""
+    """Node ids by partition, preferred leader first; empty to let the controller choose."""
     configs: Mapping[str, str | None] = _NO_CONFIGS
 
 

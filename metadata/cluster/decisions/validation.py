@@ -18,24 +18,25 @@ from metadata.cluster.image import MetadataImage, apply_records
 from metadata.cluster.records import Record
 
 USERS_BYTES_MAX: Final = 256 * 1024 * 1024
-"""The cluster's dynamic settings, ACLs, credentials and quotas may have this many bytes in total.
+"""The limit on the total size of the cluster's dynamic settings, ACLs, credentials and quotas.
 Everything else in the metadata is limited by its count, so a snapshot stays far below the gigabyte
 that a follower accepts."""
 
 
 class Validated(NamedTuple):
-    """An encoded entry for the metadata log that has passed a dry run, with the metadata that
-    results from it."""
+    """An encoded entry that has passed a dry run."""
 
     payload: bytes
     image: MetadataImage
-    """This is the metadata after the entry has been applied."""
+    """The metadata after the entry has been applied."""
 
 
 def validated(image: MetadataImage, records: Sequence[Record]) -> Validated:
-    """Encode the records and apply them to `image`. Raises INVALID_REQUEST for a value that no
-    record can have, an entry that is too large, or records that contradict the image, and
-    POLICY_VIOLATION if the state would become too large."""
+    """Encode the records, and apply them to `image` on trial.
+
+    Raises INVALID_REQUEST for a value that no record can have, an entry that is too large, or
+    records that contradict the image, and POLICY_VIOLATION if the state would become too large.
+    """
     try:
         payload = encode_entry(records)
         after, _ = apply_records(image, records, image.position)

@@ -36,7 +36,7 @@ class ImageDelta:
     sorted by id, name or number."""
 
     position: LogPosition
-    """This is the position in the metadata log up to which the newer metadata goes."""
+    """The newer image's position in the metadata log."""
     cluster: bool
     """True if any of these changed: the cluster's id or feature level, the voters of the metadata
     quorum, the initial voters of the key-value store, or the lock that lets one container's brokers
@@ -44,10 +44,9 @@ class ImageDelta:
     brokers: tuple[ValueChange[BrokerImage], ...]
     topics_created: tuple[Topic, ...]
     topics_deleted: tuple[Topic, ...]
-    """These are the deleted topics as they last were, with the partitions whose Raft groups must
-    stop."""
+    """As they last were, with the partitions whose Raft groups must stop."""
     partitions_assigned: tuple[PartitionChange, ...]
-    """These partitions are new or reassigned. The partitions of `topics_created` are included."""
+    """New or reassigned partitions, including those of `topics_created`."""
     configs_changed: tuple[ConfigResource, ...]
     """The settings of these resources changed. Deleted topics that had settings are included."""
     security: bool = False

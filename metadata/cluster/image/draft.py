@@ -95,8 +95,7 @@ class _Draft:
         self._pending_operations = _DraftMap(image.wishes)
         self._remote_topics = _DraftMap(image.remote_topics)
         self._partitions: dict[bytes, list[Partition]] = {}
-        """This has the partitions of each changed topic as a list, which `finish` turns into a
-        tuple."""
+        """The partitions of each changed topic, as a list that `finish` turns into a tuple."""
         self._settings: dict[r.ConfigResource, dict[str, str]] = {}
         self._configured_groups = image.configured_groups
         self._users_bytes = image.users_bytes

@@ -39,7 +39,7 @@ VERSION = 1
 HEADER_BYTES_MAX = 256
 RECORDS_PER_FRAME = 2_000
 FRAME_BYTES = 256 * 1024
-"""This limits the encoded records in one frame. The largest record needs about half of it."""
+"""The limit on the encoded records of one frame. The largest record needs about half of it."""
 _LENGTH = Struct(">I")
 _SEALED = Struct(">QQQ")
 _POSITION = Fields(LogPosition, (("index", EPOCH), ("term", EPOCH), ("offset", EPOCH)))

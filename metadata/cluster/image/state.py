@@ -136,44 +136,42 @@ class MetadataImage:
     """None only before the log's first record."""
     brokers: Mapping[int, BrokerImage] = field(default_factory=dict)
     topics: Mapping[bytes, Topic] = field(default_factory=dict)
-    """This maps each topic id to its topic."""
+    """By topic id."""
     topic_ids: Mapping[str, bytes] = field(default_factory=dict)
     """Topic id by name."""
     collision_names: Mapping[str, str] = field(default_factory=dict)
-    """This maps `collision_name` of each topic to its real name, to reject names that differ only
-    in '.' and '_'."""
+    """Each topic's name by its `collision_name`, to reject names that differ only in '.' and
+    '_'."""
     groups: Mapping[int, PartitionRef] = field(default_factory=dict)
-    """This maps each Raft group id to its partition."""
+    """Partitions by Raft group id."""
     configs: Mapping[ConfigResource, Mapping[str, str]] = field(default_factory=dict)
     """Dynamic configurations; a resource without any is absent."""
     next_group_id: int = 1
     next_producer_id: int = 0
     next_broker_epoch: int = 0
     configured_groups: int = 0
-    """This counts the consumer, share and streams groups that have settings of their own in
-    `configs`, because the number of such groups is limited."""
+    """The number of consumer, share and streams groups with settings in `configs`, which is
+    limited."""
     acls: Mapping[Acl, bool] = field(default_factory=dict)
     """The keys are the cluster's ACLs. The value is always True."""
     credentials: Mapping[tuple[str, int], ScramCredential] = field(default_factory=dict)
-    """This maps (user, number of the SCRAM mechanism) to the credential."""
+    """By user and number of the SCRAM mechanism."""
     quotas: Mapping[tuple[QuotaEntity, str], str] = field(default_factory=dict)
-    """This maps (entity, name of the quota) to the quota's value as text."""
+    """Values as text, by entity and name of the quota."""
     voters: tuple[int, ...] = ()
     """The brokers that are to vote in the metadata quorum; empty if that was never recorded."""
     store_founders: tuple[ReplicaId, ...] | None = None
-    """These are the initial voters of the embedded key-value store's Raft group. The tuple is empty
-    until the store is first needed. It is None in a cluster that was created by a release that did
-    not record them."""
+    """The initial voters of the key-value store's Raft group: empty until the store is first
+    needed, and None if the release that created the cluster did not record them."""
     remote_topics: Mapping[bytes, str] = field(default_factory=dict)
-    """This maps the id of each topic that has ever used tiered storage to its name. A deleted topic
-    stays here until the controller has removed its objects from the object store."""
+    """The name of each topic that has ever used tiered storage, by id. A deleted topic stays here
+    until the controller has removed its objects from the object store."""
     users_bytes: int = 0
-    """This counts the bytes of text and keys in `configs`, `acls`, `credentials` and `quotas`, to
-    enforce their limit."""
+    """The size of the text and keys in `configs`, `acls`, `credentials` and `quotas`, which is
+    limited."""
     wishes: Mapping[OperationKey, tuple[int, ...]] = field(default_factory=dict)
-    """These are the controller's long-running operations, such as decommissions. Each key is (kind,
-    node id or Raft group id). The value is a partition's wanted brokers, a replaced broker's
-    successor, or empty. "Wishes" is the name that earlier releases used for them."""
+    """The pending operations, such as decommissions, under their released name. A value is a
+    partition's wanted brokers, a replaced broker's successor, or empty."""
     stop_reservation: StopReserved = field(default_factory=StopReserved)
     owner_token: OwnerTokenSet | None = None
 

@@ -42,8 +42,7 @@ class ReconcilerHistory:
         self.fenced = Durations[int]()
         self._standing = Durations[int]()
         self._least: dict[int, dict[int, int]] = {}
-        """This is the smallest backlog in bytes that each copy has had, by broker and Raft
-        group."""
+        """The smallest backlog in bytes that each copy has had, by broker and Raft group."""
         self._re_replications = deque[tuple[int, int]]()
         """The time and the group of each recent re-replication."""
 

@@ -98,10 +98,9 @@ class Moves:
         self.problems: dict[TopicAndPartition, Problem] = {}
         self.disk_problems: dict[int, str] = {}
         self.deletions: list[TopicAndPartition] = []
-        """These partitions lose a damaged replica in this plan."""
+        """The partitions that lose a damaged replica in this plan."""
         self.lacking = defaultdict[int, dict[int, int]](dict)
-        """This has the bytes that each broker has yet to receive, by node id and then by Raft
-        group."""
+        """The bytes that each broker has yet to receive, by node id and then by Raft group."""
         self._space = RepairSpace(situation, self.lacking)
         self._emptied = leaving_brokers(self._image)
         """Operators have asked to decommission or replace these brokers."""
@@ -111,9 +110,8 @@ class Moves:
         controller must then plan again later, even if the metadata and the disks do not change."""
         self._copying: set[TopicAndPartition] = set()
         self._own_copying: set[TopicAndPartition] = set()
-        """These are the moving partitions that count against the limit of MOVES_MAX concurrent
-        repairs. Reassignments that operators started through Kafka's API are left out, so that they
-        delay no repair."""
+        """The moving partitions that count against MOVES_MAX. Reassignments that operators started
+        through Kafka's API are left out, so that they delay no repair."""
         # The order matters: each step counts the slots and the disk space that the earlier steps
         # have taken, so moves in progress come first, and repairs before balancing.
         self._assess_moves()

@@ -29,7 +29,7 @@ class OperationProgress(NamedTuple):
     """How far a broker's decommission, replacement or re-replication has progressed."""
 
     partitions_left: int = -1
-    """This is -1 until a plan has counted the partitions."""
+    """-1 until a plan has counted them."""
     partitions_stuck: int = 0
     problem: Problem | None = None
     is_done: bool = False

@@ -52,8 +52,7 @@ class RepairSpace:
             ]
             for node in hosts
         }
-        """This lists for each broker the brokers that seem to share its file system, itself
-        included."""
+        """For each broker, the brokers that seem to share its file system, itself included."""
 
     def allows(self, node: int, size: int, limit: Limit) -> bool:
         """Return whether `size` more bytes fit on the broker's disk within `limit`. An unreported

@@ -55,9 +55,9 @@ class LedPartition(NamedTuple):
     group: int
     size_bytes: int
     in_sync: Nodes
-    """These voters have caught up with the leader."""
+    """The voters that have caught up with the leader."""
     behind: Nodes = ()
-    """These voters have not caught up with the leader."""
+    """The voters that have not caught up."""
 
     @property
     def voters(self) -> Nodes:
@@ -89,18 +89,17 @@ class ClusterSituation:
     """The reports by node id. Brokers that did not respond, or run an earlier release, have
     none."""
     earlier: frozenset[int] = frozenset()
-    """These brokers responded when the controller requested a report on their replicas, but run an
-    older release of quorate that cannot make such a report."""
+    """Brokers that responded, but whose release is too old to report on their replicas."""
     voters: frozenset[int] = frozenset()
     """The brokers that vote in the metadata quorum now."""
     absent: frozenset[int] = frozenset()
-    """These brokers have been fenced for longer than a restart takes."""
+    """Brokers that have been fenced for longer than a restart takes."""
     lost: frozenset[int] = frozenset()
-    """These brokers have been fenced for so long that automatic balancing replaces them."""
+    """Brokers that have been fenced for so long that automatic balancing replaces them."""
     stalled: frozenset[int] = frozenset()
     """The copies of partitions to these brokers make no progress."""
     recent_re_replications: Mapping[int, int] = field(default_factory=dict)
-    """This counts, by Raft group, how often a damaged replica was deleted recently."""
+    """How often a damaged replica was deleted recently, by Raft group."""
     may_be_uneven: bool = False
     """True if brokers or settings have changed since the replicas were last balanced."""
 

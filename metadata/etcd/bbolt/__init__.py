@@ -1,4 +1,4 @@
-"""This package reads and writes files of bbolt, the embedded database of etcd.
+"""Reads and writes files of bbolt, etcd's embedded database.
 
 - `pages` defines the layout of a file.
 - `writer` streams a file from sorted buckets.

@@ -1,4 +1,4 @@
-"""This module defines the layout of a bbolt database file, version 2.
+"""The layout of a bbolt database file, version 2.
 
 A file consists of pages. Each begins with HEAD, and may be followed by overflow pages, which
 continue it without a head. All integers are little-endian.
@@ -29,7 +29,7 @@ BRANCH: Final = Struct("<IIQ")
 LEAF: Final = Struct("<IIII")
 """An element of a leaf page has flags, the key's offset and size, and the value's size."""
 IS_BUCKET: Final = 1
-"""This flag marks an element whose value is a bucket, as in the root bucket."""
+"""The flag of an element whose value is a bucket, as in the root bucket."""
 
 BUCKET: Final = Struct("<QQ")
 """A bucket's header has the number of its root page, and a counter that etcd does not use."""

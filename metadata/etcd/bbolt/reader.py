@@ -1,4 +1,4 @@
-"""This module reads the buckets of a bbolt database file.
+"""Reads the buckets of a bbolt database file.
 
 Every page is read at most once, and no byte belongs to two pairs. So whatever a file claims, time
 and memory are bounded by its size.
@@ -27,7 +27,7 @@ from metadata.etcd.bbolt.pages import (
 )
 
 PAGE_SIZES: Final = [1 << bits for bits in range(10, 17)]
-"""These page sizes in bytes are valid. bbolt uses the memory page size of its machine."""
+"""In bytes. bbolt uses the memory page size of its machine."""
 
 
 def is_database(file: bytes) -> bool:
@@ -36,7 +36,7 @@ def is_database(file: bytes) -> bool:
 
 
 class DatabaseReader:
-    """This reads a snapshot of a database, in which the first meta page has the latest state."""
+    """Reads a snapshot of a database, in which the first meta page has the latest state."""
 
     def __init__(self, file: bytes) -> None:
         """Validate the first page and the file's length. Raise ValueError if either is wrong."""
@@ -56,7 +56,7 @@ class DatabaseReader:
         if len(file) < pages * self._page_bytes:
             raise ValueError("the database file is truncated")
         self._claimed = bytearray(len(file) // self._page_bytes)
-        """This has a byte for each page, which is 1 once another page has referred to it."""
+        """A byte for each page: 1 once another page has referred to it."""
         self._roots = {name: value for flags, name, value in self._tree(root) if flags == IS_BUCKET}
 
     def bucket(self, name: bytes) -> Iterator[Pair]:

@@ -1,4 +1,4 @@
-"""This module writes a bbolt database file as a stream.
+"""Writes a bbolt database file as a stream.
 
 The first page must state how many pages there are, and where the root is. So the buckets are
 traversed twice, and the first traversal only counts pages. A page is written after its children. So

@@ -1,4 +1,4 @@
-"""This is etcd's JSON gateway: the API as JSON over HTTP/1.1, for Patroni, etcd3gw and tooz.
+"""etcd's JSON gateway: the API as JSON over HTTP/1.1, for Patroni, etcd3gw and tooz.
 
 - `connection` reads requests and starts their calls; the host has one `GatewayConnection` for each
   client.

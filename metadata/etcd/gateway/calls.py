@@ -1,4 +1,4 @@
-"""This module formats the responses and errors of a call through the JSON gateway."""
+"""Formats the responses and errors of a call through the JSON gateway."""
 
 from __future__ import annotations
 
@@ -18,11 +18,11 @@ _HTTP_STATUSES: Final = (
     *(200, 408, 500, 400, 504, 404, 409, 403, 429),
     *(400, 409, 400, 501, 500, 503, 500, 401),
 )
-"""This gives the HTTP status for each gRPC code, which is the index."""
+"""Indexed by gRPC code."""
 
 
 class GatewayCall(EtcdCall):
-    """This is a call through the JSON gateway, which takes one HTTP request."""
+    """A call that takes one HTTP request."""
 
     __slots__ = (
         "_abort",

@@ -1,4 +1,4 @@
-"""This module handles a client's HTTP connection to the JSON gateway.
+"""A client's HTTP connection to the JSON gateway.
 
 Requests are answered in order: the next one is read once the previous one has its response, in a
 new pass of the event loop. So a client that sends many at once does not hold up others.
@@ -45,7 +45,7 @@ _ERROR_CHARACTERS_MAX: Final = 200
 
 
 class HttpPage(NamedTuple):
-    """This is the response to a GET request, such as one for /metrics."""
+    """The response to a GET request, such as /metrics."""
 
     content_type: str
     status: int
@@ -66,13 +66,13 @@ def routes_of(methods: Iterable[Method]) -> dict[str, Method]:
 
 
 class GatewayConnection:
-    """This is the state of one HTTP connection; `metadata.host.etcd` owns the socket.
+    """The state of one HTTP connection; `metadata.host.etcd` owns the socket.
 
     It implements `metadata.host.etcd.TransportConnection`.
     """
 
     common_name = ""
-    """This is the common name in the client's TLS certificate, or empty."""
+    """From the client's TLS certificate; empty without one."""
 
     def __init__(
         self,

@@ -1,4 +1,4 @@
-"""This module converts protobuf messages to and from the JSON of etcd's gateway.
+"""Converts protobuf messages to and from the JSON of etcd's gateway.
 
 Fields have the names of the .proto files. 64-bit integers are strings, bytes are base64, enums are
 names, and fields with default values are left out. In requests, integers and enums may be numbers,
@@ -32,7 +32,7 @@ _STRINGS: Final = (
     FieldDescriptor.TYPE_INT64,
     FieldDescriptor.TYPE_UINT64,
 )
-"""These integer types are strings in JSON, because JavaScript rounds large numbers."""
+"""The integer types that are strings in JSON, because JavaScript rounds large numbers."""
 _BASE64_BYTES: Final = 12 * 1024
 """A large value is encoded in slices of this size. A multiple of three needs no padding."""
 _SPACE: Final = re.compile(r"[ \t\r\n]*")
@@ -43,13 +43,13 @@ class Malformed(ValueError):
 
 
 class _Field(NamedTuple):
-    """This holds the functions that convert one field of a message from and to JSON."""
+    """How one field of a message is converted from and to JSON."""
 
     name: str
     read: Callable[[Any, int], Any]
-    """This converts a JSON value, given its depth, to an argument of the message's constructor."""
+    """Converts a JSON value, given its depth, to an argument of the message's constructor."""
     write: Callable[[Any], Any] | None
-    """This converts the field's value to JSON. It is None if no conversion is needed."""
+    """Converts the field's value to JSON; None if it needs no conversion."""
     has_presence: bool
 
 

@@ -1,5 +1,7 @@
-"""This module writes the HTTP responses of one connection to the JSON gateway. Output is collected,
-and written to the socket once per iteration of the event loop."""
+"""Writes the HTTP responses of one connection to the JSON gateway.
+
+Output is collected, and written to the socket once per iteration of the event loop.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +18,7 @@ PLAIN: Final = "text/plain; charset=utf-8"
 
 
 class _Announced:
-    """This stands in for data that is written later; h11 only needs its size."""
+    """A stand-in for data that is written later; h11 only needs its size."""
 
     def __init__(self, size: int) -> None:
         self._size = size
@@ -26,7 +28,7 @@ class _Announced:
 
 
 class ResponseWriter:
-    """This writes the HTTP responses of one connection, one after the other."""
+    """Writes the responses of one connection, one after the other."""
 
     def __init__(
         self,
@@ -37,7 +39,7 @@ class ResponseWriter:
     ) -> None:
         """`on_flushed` is called after each write, and when everything was sent."""
         self.queued_bytes = 0
-        """This counts the bytes of output that the kernel has not accepted yet."""
+        """Output that the kernel has not accepted yet."""
         self._http = http
         self._write = write
         self._call_soon = call_soon
@@ -47,8 +49,7 @@ class ResponseWriter:
         self.request: Request | None = None
         """The next response answers this request."""
         self.missing_bytes = 0
-        """This is the number of bytes that are still to be written of the current HTTP chunk, whose
-        size was sent in advance by `announce`."""
+        """What is still to be written of the HTTP chunk whose size `announce` has sent."""
         self._after: list[bytes] = []
 
     def expect(self, request: Request) -> None:

@@ -1,4 +1,4 @@
-"""This package is a gRPC server over HTTP/2 (RFC 9113), written as a state machine.
+"""A gRPC server over HTTP/2 (RFC 9113), as a state machine.
 
 `GrpcConnection` gets bytes from a client and produces bytes to write. It is tuned for many small
 calls on one connection.

@@ -1,4 +1,4 @@
-"""This module runs the gRPC calls of one connection: their requests, responses and trailers."""
+"""The gRPC calls of one connection: their requests, responses and trailers."""
 
 from __future__ import annotations
 
@@ -38,24 +38,24 @@ from metadata.etcd.grpc.output import CONGESTED_BYTES, UNSENT_BYTES_MAX, Output
 from raftlog.types import Buffer
 
 CALL_WINDOW_BYTES: Final = 4 * 1024 * 1024
-"""This is each call's receive window. It is larger than any request."""
+"""Each call's receive window, which is larger than any request."""
 UNFINISHED_BYTES_MAX: Final = 256 * 1024 * 1024
 """A connection may buffer this many bytes of incomplete requests. A call beyond it fails."""
 RESPONSE_BYTES_MAX: Final = 2**32 - 1
-"""This is the largest message whose size fits gRPC's prefix."""
+"""The largest size that fits gRPC's prefix."""
 LEFT_MAX: Final = 4096
 """A connection remembers this many streams that it reset while the client was still sending."""
 
 _PREFIX: Final = Struct(">BL")
 """Each gRPC message is prefixed by whether it is compressed, and by its size."""
 _MESSAGE: Final = Struct(">LBLBL")
-"""This packs a DATA frame's head (size and type in one field) and its message's prefix."""
+"""A DATA frame's head (size and type in one field), and its message's prefix."""
 _RESPONSE_HEAD: Final = head(len(RESPONSE), HEADERS, END_HEADERS, 0)[:-4]
 _DONE_HEAD: Final = head(len(DONE), HEADERS, END_HEADERS | END_STREAM, 0)[:-4]
 
 
 class GrpcCalls:
-    """This tracks the open calls of one connection by their HTTP/2 stream id."""
+    """The open calls of one connection, by HTTP/2 stream id."""
 
     def __init__(self, output: Output, credit: Credit) -> None:
         self.output = output
@@ -66,7 +66,7 @@ class GrpcCalls:
         self.window = 65_535
         """Each new call starts with this send window, in bytes."""
         self.unfinished_bytes = 0
-        """This counts the buffered bytes of all incomplete requests."""
+        """The buffered bytes of all incomplete requests."""
 
     def closed(self, call: GrpcCall) -> None:
         """Forget a call that the server has ended, and reset its stream if the client still
@@ -118,7 +118,7 @@ class GrpcCalls:
 
 
 class GrpcCall(EtcdCall):
-    """This is one gRPC call, which takes one HTTP/2 stream."""
+    """A call that takes one HTTP/2 stream."""
 
     __slots__ = (
         "stream",
@@ -146,13 +146,13 @@ class GrpcCall(EtcdCall):
         self.window = calls.window
         self.waiting = bytearray()
         self.client_done = False
-        """This is true once the client has closed its side of the stream."""
+        """True once the client has closed its side of the stream."""
         self._method = method
         self._began_us = method.counters.start()
         self._calls = calls
         self._output = calls.output
         self._partial: bytearray | None = None
-        """This buffers received bytes that do not yet form a whole message."""
+        """Received bytes that do not yet form a whole message."""
         self._request: Any = None
         """A method that takes a single request keeps it here until the client closes its side."""
         self._unacknowledged = 0

@@ -1,4 +1,4 @@
-"""This module reads the frames of one HTTP/2 connection, and enforces the protocol and limits.
+"""Reads the frames of one HTTP/2 connection, and enforces the protocol and its limits.
 
 A client's error that ends the connection is an `Http2ProtocolError`, which becomes GOAWAY. Errors
 that end one stream become RST_STREAM.
@@ -35,8 +35,8 @@ from raftlog.types import Buffer
 CALLS_MAX: Final = 20_000
 """A connection may have this many open calls. It is high because many may wait for locks."""
 WINDOW_BYTES: Final = 16 * 1024 * 1024
-"""This is the connection's receive window. It does not bound memory, because received data is
-handled at once."""
+"""The connection's receive window. It does not bound memory, because received data is handled at
+once."""
 CONTINUATIONS_MAX: Final = 8
 """A header block may have at most this many CONTINUATION frames."""
 SMALL_BYTES: Final = 256
@@ -55,13 +55,13 @@ _SETTINGS: Final = frames.settings(
 
 
 class GrpcConnection:
-    """This is the state of one gRPC connection; `metadata.host.etcd` owns the socket.
+    """The state of one gRPC connection; `metadata.host.etcd` owns the socket.
 
     It implements `metadata.host.etcd.TransportConnection`.
     """
 
     common_name = ""
-    """This is the common name in the client's TLS certificate, or empty."""
+    """From the client's TLS certificate; empty without one."""
 
     def __init__(
         self,
@@ -85,7 +85,7 @@ class GrpcConnection:
         self._last_stream = 0
         self._window = WINDOW_BYTES
         self._block: list[bytes] = []
-        """This collects the fragments of a header block until its last frame arrives."""
+        """The fragments of a header block, until its last frame arrives."""
         self._block_stream = 0
         self._block_flags = 0
         self._output.add(_SETTINGS)

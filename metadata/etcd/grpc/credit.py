@@ -1,4 +1,4 @@
-"""This module limits floods of HTTP/2 frames that cost work but advance no call.
+"""Limits floods of HTTP/2 frames that cost work but advance no call.
 
 Each connection has a budget, its credit. Resets, pings, settings, window updates, errors and tiny
 pieces of requests cost credit. Finished calls earn some, and so does each read of the socket: a
@@ -20,7 +20,7 @@ CREDIT_PER_READ: Final = 16
 
 
 class Credit:
-    """This is one connection's remaining budget for frames that advance no call."""
+    """One connection's remaining budget for frames that advance no call."""
 
     __slots__ = ("left",)
 

@@ -1,4 +1,4 @@
-"""This module defines HTTP/2's frame types, flags and errors, and builds frames (RFC 9113)."""
+"""HTTP/2's frame types, flags and errors, and builders of frames (RFC 9113)."""
 
 from __future__ import annotations
 
@@ -27,13 +27,13 @@ INITIAL_WINDOW_SIZE, MAX_FRAME_SIZE, MAX_HEADER_LIST_SIZE = 4, 5, 6
 
 _HEAD: Final = Struct(">HBBBL")
 read_head: Final = _HEAD.unpack_from
-"""This unpacks a frame's head as (size >> 8, size & 255, type, flags, stream)."""
+"""Returns (size >> 8, size & 255, type, flags, stream)."""
 _SETTING: Final = Struct(">HL")
 read_settings: Final = _SETTING.iter_unpack
 
 
 class Http2ErrorCode(IntEnum):
-    """These codes give the reason in RST_STREAM and GOAWAY frames."""
+    """The reason in a RST_STREAM or GOAWAY frame."""
 
     NO_ERROR = 0
     PROTOCOL_ERROR = 1

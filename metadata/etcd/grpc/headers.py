@@ -1,4 +1,4 @@
-"""This module decodes the header blocks of gRPC requests, and encodes those of responses.
+"""Decodes the header blocks of gRPC requests, and encodes those of responses.
 
 The server's settings disable HPACK's dynamic table. A block then means the same wherever it occurs,
 so its decoded result is cached by its bytes. Only the timeout differs from call to call, so it is
@@ -49,7 +49,7 @@ _PRINTABLE: Final = "".join(map(chr, range(0x20, 0x7F))).replace("%", "")
 
 
 class Head(NamedTuple):
-    """This is what a request's headers select: a method and credentials, or a refusal."""
+    """What a request's headers select: a method and credentials, or a refusal."""
 
     method: Method | None
     refusal: bytes = b""
@@ -64,9 +64,9 @@ def _encode(fields: Iterable[tuple[str, str]]) -> bytes:
 
 
 RESPONSE: Final = _encode([(":status", "200"), ("content-type", "application/grpc")])
-"""This header block precedes the first response of a call."""
+"""The header block before a call's first response."""
 DONE: Final = _encode([("grpc-status", "0")])
-"""These trailers end a successful call."""
+"""The trailers of a successful call."""
 
 
 @lru_cache(maxsize=256)

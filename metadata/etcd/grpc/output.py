@@ -1,4 +1,4 @@
-"""This module batches a connection's outgoing frames, and queues responses under flow control.
+"""Batches a connection's outgoing frames, and queues responses under flow control.
 
 Responses wait while the client's windows are used up, or while the kernel has a backlog of
 unaccepted output. Calls with waiting responses take turns, one frame each.
@@ -29,21 +29,20 @@ connection is closed. A single response may be larger."""
 
 
 class Receiver(Protocol):
-    """This is the interface that a gRPC call offers to its connection's `Output`, which queues the
-    call's responses and sends them under HTTP/2 flow control."""
+    """What `Output` needs of a call to send its responses under flow control."""
 
     stream: int
     window: int
     """The client's flow control allows this many more bytes for this call."""
     waiting: bytearray
-    """This holds the encoded responses that have not been sent yet."""
+    """Encoded responses that have not been sent yet."""
 
     def sent(self) -> None:
         """Continue the call, now that all its queued responses have been sent."""
 
 
 class Output:
-    """This holds the outgoing frames and the queued responses of one connection."""
+    """The outgoing frames and queued responses of one connection."""
 
     def __init__(
         self,
@@ -55,9 +54,9 @@ class Output:
         self.window = 65_535
         """The client's flow control allows this many more bytes for all calls together."""
         self.unsent_bytes = 0
-        """This counts the written bytes that the kernel has not accepted yet."""
+        """Written, but not yet accepted by the kernel."""
         self.turns: OrderedDict[Receiver, None] = OrderedDict()
-        """These calls have queued data and an open window, and are served round-robin."""
+        """The calls with queued data and an open window, which are served round-robin."""
         self._waiting_bytes = 0
         self._frames: list[Buffer] = []
         self._write = write

@@ -1,4 +1,4 @@
-"""This package has the message classes of etcd's API, built from the `.proto` files here.
+"""The message classes of etcd's API, built from the `.proto` files here.
 
 `proto_files` parses the files. The names, numbers and types are etcd's. They are in a descriptor
 pool of their own, because etcd's Python clients register messages of the same names in protobuf's

@@ -1,4 +1,4 @@
-"""This package has the services of etcd's API, which answer calls from one member of the store.
+"""The services of etcd's API, which answer calls from one member of the store.
 
 - `table` lists all methods, and `admission` authorizes each request.
 - `keys`, `watches`, `leases`, `locks`, `auth`, `cluster` and `maintenance` have one or two services

@@ -1,4 +1,4 @@
-"""This module checks that a caller may use a method, while authentication is enabled.
+"""Checks that a caller may use a method, while authentication is enabled.
 
 Permissions on keys are checked later: by the services when they read, and when writes are applied.
 """
@@ -26,9 +26,8 @@ NEEDS: Final = {
         "RoleGet": RequiredAccess.USER,
     },
 }
-"""This maps gRPC services and their methods to the access that a caller needs, such as none or that
-of any authenticated user. OF_SERVICES has defaults for whole services. A method that neither table
-covers requires the role root."""
+"""The access that a caller needs, by gRPC service and method. OF_SERVICES has defaults for whole
+services. A method that neither table covers requires the role root."""
 OF_SERVICES: Final = {
     "etcdserverpb.Watch": RequiredAccess.NOTHING,  # it refuses single watches instead
     "grpc.health.v1.Health": RequiredAccess.NOTHING,
@@ -46,7 +45,7 @@ def need_of(path: str) -> RequiredAccess:
 
 
 class RequestAdmission:
-    """This authenticates and authorizes every etcd request to one member."""
+    """Authenticates and authorizes every etcd request to one member."""
 
     def __init__(self, backend: EtcdBackend) -> None:
         self._backend = backend
@@ -88,7 +87,7 @@ class RequestAdmission:
 
 
 class _Held:
-    """This holds a call's requests until this member has applied the entry that made its token.
+    """Holds a call's requests until this member has applied the entry that made its token.
 
     Another member, which is further ahead in the log, issued the token.
     """

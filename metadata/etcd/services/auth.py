@@ -1,4 +1,4 @@
-"""This module implements etcd's service `Auth`: users, roles and authentication."""
+"""etcd's service `Auth`: users, roles and authentication."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from metadata.store.errors import StoreError, Unavailable
 
 
 class AuthService:
-    """This serves `Auth`. Each change is a write to the store, with passwords hashed beforehand."""
+    """Makes each change a write to the store, with passwords hashed beforehand."""
 
     def __init__(self, backend: EtcdBackend) -> None:
         self._backend = backend

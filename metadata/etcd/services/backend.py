@@ -1,4 +1,4 @@
-"""This module gives all etcd services their writes, linearizable reads and response headers."""
+"""Writes, linearizable reads and response headers, for all of etcd's services."""
 
 from __future__ import annotations
 
@@ -75,9 +75,10 @@ def guarded(serve: Serve) -> Serve:
 
 
 class _Work(TimeSlices):
-    """This runs the etcd services' deferred callbacks on the event loop, a few milliseconds at a
-    time. It holds them back while the state machine is in the middle of applying a log entry or a
-    snapshot."""
+    """Runs the services' deferred callbacks, a few milliseconds at a time.
+
+    They wait while the state machine is in the middle of a log entry or a snapshot.
+    """
 
     def __init__(self, member: StoreMember) -> None:
         super().__init__(member.reactor, SLICE_US)
@@ -94,8 +95,10 @@ class _Work(TimeSlices):
 
 
 class _Waiting:
-    """This tracks an etcd call while its write or linearizable read waits for a majority of the
-    members. The call continues with the callback `then`, or fails on an error or a timeout."""
+    """A call whose write or linearizable read waits for a majority.
+
+    It continues with `then`, or fails on an error or a timeout.
+    """
 
     __slots__ = ("_call", "_number", "_pending", "_then")
 
@@ -138,7 +141,7 @@ class _Waiting:
 
 
 class EtcdBackend:
-    """This gives the etcd services of one member their access to the store."""
+    """The services' access to one member of the store."""
 
     def __init__(self, member: StoreMember, cluster_id: str) -> None:
         self.member = member

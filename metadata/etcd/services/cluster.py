@@ -1,4 +1,4 @@
-"""This module implements etcd's service `Cluster`, which lists and changes the members."""
+"""etcd's service `Cluster`, which lists and changes the members."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ SCHEME = "http://"
 
 
 class ClusterService:
-    """This serves `Cluster`. A member's peer URL is its address in the store.
+    """Serves `Cluster`. A member's peer URL is its address in the store.
 
     Unlike in etcd, a new member becomes a voter automatically.
     """

@@ -1,4 +1,4 @@
-"""This module answers `/health`, `/livez`, `/readyz` and gRPC's `Health` as etcd 3.6 does."""
+"""Answers `/health`, `/livez`, `/readyz` and gRPC's `Health` as etcd 3.6 does."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module implements etcd's service `KV`: reads, writes, transactions and compaction."""
+"""etcd's service `KV`: reads, writes, transactions and compaction."""
 
 from __future__ import annotations
 
@@ -34,11 +34,11 @@ from metadata.store.state.sessions import size
 from metadata.store.state.transactions import ROW_BYTES, perform
 
 Respond = Callable[[Any, Any, bool], Any]
-"""This builds a response from a result, a header, and whether to send it in pieces."""
+"""Builds a response from a result, a header, and whether to send it in pieces."""
 
 
 class KeyService:
-    """This serves `KV`. Reads use this member's state, by default once it is confirmed current."""
+    """Serves `KV`. Reads use this member's state, by default once it is confirmed current."""
 
     def __init__(self, backend: EtcdBackend) -> None:
         self._backend = backend

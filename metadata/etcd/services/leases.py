@@ -1,4 +1,4 @@
-"""This module implements etcd's service `Lease`, which grants, renews and revokes leases."""
+"""etcd's service `Lease`, which grants, renews and revokes leases."""
 
 from __future__ import annotations
 
@@ -39,8 +39,7 @@ def _seconds(left_ms: int) -> int:
 
 
 class LeaseService:
-    """This implements etcd's gRPC service `Lease`. Leases expire by the leader's clock alone, so
-    this member asks the leader for their remaining times."""
+    """Serves `Lease`. Remaining times come from the leader, whose clock alone expires leases."""
 
     def __init__(self, backend: EtcdBackend) -> None:
         self._backend = backend
@@ -122,7 +121,7 @@ class LeaseService:
 
 
 class _KeepAlives:
-    """This serves a stream of keep-alives, and ends it once the client's last one is answered."""
+    """A stream of keep-alives, which ends once the client's last one is answered."""
 
     def __init__(self, call: EtcdCall, backend: EtcdBackend) -> None:
         self._call = call

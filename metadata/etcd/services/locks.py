@@ -1,4 +1,4 @@
-"""This module implements etcd's services `Lock` and `Election`."""
+"""etcd's services `Lock` and `Election`."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ from metadata.store.state.transactions import read
 
 
 class LockService:
-    """This serves `Lock`. A client holds an acquired lock for as long as its key exists."""
+    """Serves `Lock`. A client holds an acquired lock for as long as its key exists."""
 
     def __init__(self, backend: EtcdBackend) -> None:
         self._backend = backend
@@ -49,7 +49,7 @@ class LockService:
 
 
 class ElectionService:
-    """This serves `Election`. The owner of the oldest key leads, and proclaims that key's value."""
+    """Serves `Election`. The owner of the oldest key leads, and proclaims that key's value."""
 
     def __init__(self, backend: EtcdBackend) -> None:
         self._backend = backend

@@ -1,4 +1,4 @@
-"""This module implements etcd's `Maintenance`: status, alarms, hashes, snapshots, MoveLeader."""
+"""etcd's service `Maintenance`: status, alarms, hashes, snapshots and MoveLeader."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ HASHES_MAX: Final = 4
 
 
 class MaintenanceService:
-    """This serves `Maintenance`, whose requests mostly concern the member that receives them."""
+    """Serves `Maintenance`, whose requests mostly concern the member that receives them."""
 
     def __init__(self, backend: EtcdBackend) -> None:
         self._backend = backend
@@ -216,7 +216,7 @@ def _saved_stale(replica: MachineReplica[None]) -> Iterator[tuple[int, bytes]]:
 
 
 class _Snapshot:
-    """This streams one snapshot, sending each part once the client has read the previous one."""
+    """Streams one snapshot, each part once the client has read the previous one."""
 
     def __init__(
         self,

@@ -1,4 +1,4 @@
-"""This module serves a member's HTTP pages /version and /metrics."""
+"""A member's HTTP pages /version and /metrics."""
 
 from __future__ import annotations
 

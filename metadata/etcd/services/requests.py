@@ -1,4 +1,4 @@
-"""This module converts `KV` requests to the store's operations, or raises Rejected."""
+"""Converts `KV` requests to the store's operations, or raises Rejected."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ REVISION_MAX: Final = 2**63 - 1
 ENVELOPE_BYTES: Final = 17
 """etcd adds this many bytes to a request before it checks the size limit."""
 SORTED_BY: Final = (KEY, VERSION, CREATED, MODIFIED, VALUE)
-"""This maps each `RangeRequest.SortTarget`, as an index, to a field of the store's rows."""
+"""The field of a row for each `RangeRequest.SortTarget`."""
 _COMPARED: Final = (
     (VERSION, "version"),
     (CREATED, "create_revision"),
@@ -42,7 +42,7 @@ _COMPARED: Final = (
     (VALUE, "value"),
     (LEASE, "lease"),
 )
-"""This maps each `Compare.CompareTarget` to a row's field and the operand's field in `Compare`."""
+"""For each `Compare.CompareTarget`, the field of a row, and the operand's field in `Compare`."""
 _NOT_SORTED, _ASCENDING, _DESCENDING = range(3)
 
 

@@ -1,4 +1,4 @@
-"""This module converts the results of the store's operations to the responses of `KV`.
+"""Converts the results of the store's operations to the responses of `KV`.
 
 With `large`, a response is a `pieces.Large` that refers to the rows; otherwise it has copies.
 """
@@ -64,7 +64,7 @@ def large_key_value(row: Row) -> Any:
 
 
 class _KeyValues:
-    """This yields rows as `KeyValue` items of a `Large` response, anew for each iteration."""
+    """Rows as the `KeyValue` items of a `Large` response, made anew for each iteration."""
 
     def __init__(self, rows: Iterable[Row]) -> None:
         self._rows = rows
@@ -115,7 +115,7 @@ def txn_response(request: Any, answer: Sequence[Any], header: Any, large: bool) 
 
 
 class _Changed:
-    """This tracks the revision that each operation of a transaction reports in its header."""
+    """Tracks the revision that each operation of a transaction reports in its header."""
 
     def __init__(self, before: int) -> None:
         self._revision = before

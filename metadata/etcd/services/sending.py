@@ -1,4 +1,4 @@
-"""This module sends large responses in time slices, and only as fast as the client reads.
+"""Sends large responses in time slices, and only as fast as the client reads.
 
 Both transports send the size first, so a response is encoded twice: to count, and to send.
 """
@@ -46,7 +46,7 @@ def reply_in_pieces(
 
 
 class ResponseSender:
-    """This streams large responses to one call.
+    """Streams large responses to one call.
 
     Its owner must call `resume` when the call's queue has drained, and `stop` when the call ends.
     """

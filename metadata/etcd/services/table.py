@@ -1,4 +1,4 @@
-"""This module lists all methods of etcd's API, with their paths in gRPC and the JSON gateway."""
+"""All methods of etcd's API, with their paths in gRPC and in the JSON gateway."""
 
 from __future__ import annotations
 

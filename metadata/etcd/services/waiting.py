@@ -1,4 +1,4 @@
-"""This module queues clients for a lock or an election.
+"""Queues clients for a lock or an election.
 
 Each client writes a key, and waits until all older keys of that lock or election are deleted.
 `metadata.store.locks` has the rules.
@@ -45,7 +45,7 @@ def next_change(
 
 
 class WaitingCall:
-    """This call waits until its key is the oldest. If the call ends first, its key is deleted."""
+    """A call that waits until its key is the oldest. If it ends first, the key is deleted."""
 
     def __init__(
         self,

@@ -1,4 +1,4 @@
-"""This module implements etcd's service `Watch`, in which one stream carries many watches."""
+"""etcd's service `Watch`, in which one stream carries many watches."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ _PUT, _DELETE = range(2)
 
 
 class WatchService:
-    """This serves `Watch`, and tracks all the watch streams of one member."""
+    """Serves `Watch`, and tracks all watch streams of one member."""
 
     def __init__(self, backend: EtcdBackend) -> None:
         self.backend = backend
@@ -91,8 +91,6 @@ class WatchService:
 
 
 class _Watch:
-    """This is the state of one watch in a stream."""
-
     __slots__ = ("id", "request", "silent", "told", "watcher")
 
     def __init__(self, id: int, request: Any) -> None:
@@ -100,14 +98,14 @@ class _Watch:
         self.request = request
         self.watcher: Watcher
         self.told = 0
-        """This is the revision after which the client would resume this watch: that of the last
-        change sent to it, or at first the one before the watch's start revision."""
+        """The revision after which the client would resume: that of the last change sent to it, or
+        at first the one before the start revision."""
         self.silent = True
-        """This is true if no events were sent since the last periodic progress check."""
+        """True if no events were sent since the last periodic progress check."""
 
 
 class WatchStream:
-    """This is one client's `Watch` call, which carries any number of watches."""
+    """One client's `Watch` call, which carries any number of watches."""
 
     def __init__(self, service: WatchService, call: EtcdCall) -> None:
         self._service = service
@@ -119,10 +117,10 @@ class WatchStream:
         self._scheduled = self._progress_wanted = self._notifies = False
         self._next = 0
         self._sender: ResponseSender | None = None
-        """This is set while a large response is being sent; other responses are held until then."""
+        """Set while a large response is being sent; other responses wait for it."""
         self._held: list[Any] = []
         self._early: list[Any] = []
-        """These requests wait until the member has caught up after its start."""
+        """Requests that wait until the member has caught up after its start."""
         self._early_bytes = 0
         call.on_drained = self._send_soon
         call.on_ended = self._ended
@@ -368,7 +366,7 @@ def _event(change: Change, request: Any) -> Any:
 
 
 class _Events:
-    """This yields changes as the events of a `Large` response, anew for each iteration."""
+    """Changes as the events of a `Large` response, made anew for each iteration."""
 
     def __init__(self, lists: list[ChangeList], request: Any) -> None:
         self._lists = lists

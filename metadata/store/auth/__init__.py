@@ -1,4 +1,4 @@
-"""This package has the store's users, roles and permissions on key ranges, with etcd's rules.
+"""The store's users, roles and permissions on key ranges, with etcd's rules.
 
 - `changes` defines the operations in the log, and identifies who sent a write.
 - `table` is the replicated state.

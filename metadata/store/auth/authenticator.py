@@ -1,4 +1,4 @@
-"""This module checks passwords and tokens on one member of the store.
+"""Checks passwords and tokens on one member of the store.
 
 A token consists of random text, a dot, and a number. A member knows the token once it has applied
 that many changes of users, roles and tokens. Only the token's hash is replicated, so logs and
@@ -30,15 +30,12 @@ _DIGITS_MAX: Final = 19
 
 
 class StoreAuthenticator:
-    """This checks the passwords and tokens that clients present to one member."""
-
     def __init__(self, reactor: Reactor, auth: Auth) -> None:
         self._reactor = reactor
         self._auth = auth
         self.hashing = Hashing(reactor)
         self._used_us: dict[bytes, int] = {}
-        """This has the time at which each token was last used on this member, by the token's
-        hash."""
+        """When each token was last used on this member, by the token's hash."""
         self._failures = 0
         self._log_us = 0
 

@@ -1,6 +1,5 @@
-"""This module defines the operations that change the store's users and roles. It also defines
-`Actor`, which identifies the sender of a write, so that the write is checked against that sender's
-permissions."""
+"""The operations that change users and roles, and `Actor`: the sender of a write, against whose
+permissions it is checked."""
 
 from __future__ import annotations
 
@@ -12,12 +11,12 @@ from typing import Final, Literal, NamedTuple
 from raftlog.cbor_schema import BOOL, Int, SchemaError, Struct, Text
 
 ROOT: Final = "root"
-"""This is the name of the role that may do everything, and of the user that must have it."""
+"""The role that may do everything, and the user that must have it."""
 NAME_CHARACTERS_MAX: Final = 255
 NAME: Final = Text(NAME_CHARACTERS_MAX)
 ACTOR_BYTES_MAX: Final = 4 * NAME_CHARACTERS_MAX + 16
 COST_MAX: Final = 15
-"""This is the highest bcrypt cost that is accepted. Checking such a hash takes seconds."""
+"""The highest bcrypt cost that is accepted. Checking such a hash takes seconds."""
 _HASH: Final = re.compile(rb"\$2[aby]\$(\d\d)\$[./A-Za-z0-9]{53}")
 
 READ, WRITE, READ_WRITE = range(3)
@@ -51,22 +50,21 @@ class AuthErrorReason(IntEnum):
 
 
 class ChangeAuth(NamedTuple):
-    """This operation changes users or roles. Each `action` uses only some of the fields."""
+    """A change of users or roles. Each `action` uses only some of the fields."""
 
     action: int
     user: str = ""
     role: str = ""
     password: bytes | None = None
-    """This is the hash of the password. None means that the user can only authenticate with a
-    certificate, and b"" that no password matches."""
+    """The hash. With None, the user can only authenticate with a certificate; b"" matches no
+    password."""
     key: bytes = b""
     end: bytes | None = None
     access: int = READ
 
 
 class AddToken(NamedTuple):
-    """This operation registers an authentication token after a member has checked the user's
-    password.
+    """Registers a token, after a member has checked the user's password.
 
     Its answer is the number of changes to users, roles and tokens so far (`Auth.changes`), by which
     a member can tell whether it has applied this token yet.
@@ -79,16 +77,15 @@ class AddToken(NamedTuple):
 
 
 class RequestUser(NamedTuple):
-    """This identifies the authenticated user who sent a request."""
+    """The authenticated user who sent a request."""
 
     name: str
     generation: int = 0
-    """This identifies which of the user's successive passwords was checked, so that changing the
-    password invalidates the login. It is 0 if the user has authenticated with a certificate."""
+    """Which of the user's successive passwords was checked, so that a new password invalidates the
+    authentication; 0 for a certificate."""
     relayed: bool = True
-    """This is True if a member submits the write on the user's behalf, in the member's own session
-    (which deduplicates retried writes). It is False if the user's client has opened the session
-    itself."""
+    """True if a member submits the write for the user, in the member's own session; False if the
+    user's client has opened the session itself."""
 
     @staticmethod
     def certified(common_name: str, *, relayed: bool = True) -> RequestUser | None:
@@ -99,8 +96,8 @@ class RequestUser(NamedTuple):
 
 
 MEMBER: Final = True
-"""This value stands in place of a user as the sender of a write that comes from a member itself, or
-from the program that embeds the member. Such writes need no permissions."""
+"""In place of a user: the write comes from a member itself, or from the program that embeds it.
+Such writes need no permissions."""
 Actor = RequestUser | Literal[True] | None
 """An actor is the sender of a request, whose permissions are checked. It is an authenticated user,
 MEMBER (True) for a member of the store itself, or None for a client that has not authenticated."""
@@ -109,7 +106,7 @@ USER: Final = Struct(RequestUser, (("name", NAME), ("generation", Int(0)), ("rel
 
 @dataclass(frozen=True, slots=True)
 class PasswordHash:
-    """This schema validates `ChangeAuth.password`, which is None, empty, or a bcrypt hash."""
+    """The schema of `ChangeAuth.password`: None, empty, or a bcrypt hash."""
 
     def unpack(self, raw: object) -> bytes | None:
         """Validate a password hash. The SchemaError does not show the value, which may be a

@@ -1,4 +1,4 @@
-"""This module authenticates a client of the store's own protocol, when a member requires it."""
+"""Authenticates a client of the store's own protocol, when a member requires it."""
 
 from __future__ import annotations
 
@@ -14,15 +14,14 @@ Send = Callable[[str, Any, OnAnswer], object]
 
 
 class ClientAuthentication:
-    """This sends a client's requests. If one is refused with LoginRequired, the client
-    authenticates, and sends that request once more."""
+    """Sends a client's requests; after LoginRequired, authenticates and sends once more."""
 
     def __init__(self, send: Send, user: str, password: bytes) -> None:
         self._send = send
         self._arguments = [user, password]
         self._authentications = 0
         self._held: list[tuple[str, Any, OnAnswer]] = []
-        """These requests wait for the authentication that is in progress."""
+        """Requests that wait for the authentication in progress."""
 
     def call(self, operation: str, arguments: Any, on_answer: OnAnswer) -> None:
         """Send a request. If it needs an authentication that fails, `on_answer` gets that error."""

@@ -1,5 +1,4 @@
-"""This module tracks which user each connection to a member belongs to, in the store's own
-protocol.
+"""Tracks the user of each connection to a member, in the store's own protocol.
 
 A connection has the user of its certificate, or of its last authentication. Clients authenticate
 when a request is refused with LoginRequired, and then send that request again.
@@ -24,11 +23,11 @@ UNAVAILABLE: Final = "UNAVAILABLE"
 
 
 class Guest(NamedTuple):
-    """This is what the handshake has proved about the process that connected to a member."""
+    """What the handshake has proved about a process that connected to a member."""
 
     is_member: bool = True
     user: str = ""
-    """This is the common name in the certificate of the connecting process, or ""."""
+    """The common name in its certificate, or ""."""
 
     def check_member(self) -> None:
         """Raise PeerFault unless a member has connected. Call this for requests that only members
@@ -45,7 +44,7 @@ def refusal(error: StoreError) -> RpcAnswer:
 
 
 class GuestUsers:
-    """This keeps the user of each client connection, and checks that user's permissions."""
+    """Keeps the user of each client connection, and checks that user's permissions."""
 
     def __init__(self, member: StoreMember, close: Callable[[int], None]) -> None:
         self._close = close

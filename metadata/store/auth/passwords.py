@@ -1,5 +1,5 @@
-"""This module hashes and checks passwords. It uses bcrypt, as etcd does, so that users can be moved
-between the two with snapshots."""
+"""Hashes and checks passwords with bcrypt, as etcd does, so that snapshots can move users between
+the two."""
 
 from __future__ import annotations
 
@@ -62,12 +62,15 @@ class _Job(NamedTuple):
 
 
 class Hashing:
-    """This queues one member's bcrypt jobs. Users take turns, so that a flood of attempts with one
-    name, or with unknown names, does not keep other users from authenticating."""
+    """The queue of one member's bcrypt jobs.
+
+    Users take turns, so that a flood of attempts with one name, or with unknown names, does not
+    keep other users from authenticating.
+    """
 
     def __init__(self, reactor: Reactor) -> None:
         self.run: Run = partial(reactor.offload, background=True)
-        """This runs a job in a thread. Hosts replace it, so that hashing has threads of its own."""
+        """Runs a job in a thread. Hosts replace it, so that hashing has threads of its own."""
         self._boundary = boundary_of(reactor)
         self._waiting: dict[str, deque[_Job]] = {}
         self._count = self._running = 0

@@ -1,5 +1,7 @@
-"""This module checks what a user of the store may do. A failed check raises Refused, and all checks
-pass while authentication is disabled."""
+"""Checks what a user of the store may do.
+
+A failed check raises Refused, and all checks pass while authentication is disabled.
+"""
 
 from __future__ import annotations
 
@@ -38,7 +40,7 @@ from metadata.store.state.leases import LeaseTable
 KEPT_MAX: Final = 1_000
 """The caches of permission checks hold at most this many sets of roles, and this many leases."""
 STATUS, USERS, ROLES, ROLES_OF_USER, GRANTS_OF_ROLE = range(5)
-"""These constants select what `KeyPermissions.describe` returns."""
+"""What `KeyPermissions.describe` is asked for."""
 
 
 class RequiredAccess(Enum):
@@ -50,8 +52,11 @@ class RequiredAccess(Enum):
 
 
 class Ranges:
-    """This is a union of key ranges. Each range is a key and an end, where the end None means only
-    that key, and b"" all keys from it on."""
+    """A union of key ranges.
+
+    Each range is a key and an end, where the end None means only that key, and b"" all keys from it
+    on.
+    """
 
     __slots__ = ("_ends", "_starts")
 
@@ -77,14 +82,14 @@ class Ranges:
 
 
 class KeyPermissions:
-    """This checks requests against the store's replicated users and roles."""
+    """Checks requests against the replicated users and roles."""
 
     def __init__(self, auth: Auth) -> None:
         self._auth = auth
         self._ranges: dict[tuple[tuple[str, ...], int], Ranges] = {}
-        """This caches the permitted key ranges, by set of roles and kind of access."""
+        """A cache of the permitted key ranges, by set of roles and kind of access."""
         self._writers: dict[int, str] = {}
-        """This caches, for some leases, a user who may write all keys of the lease."""
+        """A cache: for some leases, a user who may write all their keys."""
         auth.on_changed += (self._ranges.clear, self._writers.clear)
 
     def check(self, actor: Actor, need: RequiredAccess) -> None:

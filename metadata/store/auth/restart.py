@@ -1,5 +1,4 @@
-"""This module keeps a restarted member from letting clients download its data under outdated
-permissions.
+"""Keeps a restarted member from letting clients download its data under outdated permissions.
 
 After a restart, a member knows only the users and roles in its last Raft snapshot, and applies the
 rest of its log only when it hears from a leader. That part of the log may have revoked a
@@ -26,8 +25,7 @@ DEFERRED_MAX: Final = 10_000
 
 
 class UnappliedUsers:
-    """This finds out whether a restarted member's log has changes of users or roles that the member
-    has not applied yet."""
+    """Finds out whether a restarted member's log has unapplied changes of users or roles."""
 
     def __init__(self, reactor: Reactor, replica: MachineReplica[None]) -> None:
         self._reactor = reactor

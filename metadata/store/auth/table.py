@@ -1,4 +1,4 @@
-"""This module holds users, roles and tokens, which are part of the store's replicated state."""
+"""Users, roles and tokens, as part of the store's replicated state."""
 
 from __future__ import annotations
 
@@ -19,20 +19,19 @@ _HEAD, _USER, _ROLE, _TOKEN = range(4)
 
 
 class StoreAccount(NamedTuple):
-    """This is what the store keeps about one user."""
+    """What the store keeps about one user."""
 
     password: bytes | None
-    """This is the hash of the password. None means that the user can only authenticate with a
-    certificate, and b"" that no password matches."""
+    """The hash. With None, the user can only authenticate with a certificate; b"" matches no
+    password."""
     generation: int
-    """This number changes with the password, which invalidates authentications with the former
-    one."""
+    """Changes with the password, which invalidates authentications with the former one."""
     roles: tuple[str, ...] = ()
-    """These are the names of the user's roles, in sorted order."""
+    """Sorted."""
 
 
 class RangeGrant(NamedTuple):
-    """This gives a role read or write access to a range of keys."""
+    """A role's read or write access to a range of keys."""
 
     key: bytes
     end: bytes | None
@@ -40,7 +39,7 @@ class RangeGrant(NamedTuple):
 
 
 class Token(NamedTuple):
-    """This records for whom and when a token of etcd's API was issued."""
+    """For whom and when a token of etcd's API was issued."""
 
     user: str
     generation: int
@@ -48,24 +47,26 @@ class Token(NamedTuple):
 
 
 class Auth:
-    """This is the replicated table of users, roles and tokens. Its values are replaced instead of
-    mutated, so a snapshot can keep references to them."""
+    """The replicated table of users, roles and tokens.
+
+    Values are replaced, never mutated, so a snapshot can keep references to them.
+    """
 
     def __init__(self) -> None:
         self.on_changed: list[Callable[[], None]] = []
-        """These callbacks are called after each change of users or roles."""
+        """Called after each change of users or roles."""
         self._clear()
 
     def _clear(self) -> None:
         self.enabled = False
         self.revision = 1
-        """This counts the changes of users and roles as etcd's auth revision does."""
+        """etcd's auth revision, which counts the changes of users and roles."""
         self.changes = 0
-        """This counts all changes of the table, including new tokens."""
+        """The number of all changes of the table, including new tokens."""
         self.users: dict[str, StoreAccount] = {}
         self.roles: dict[str, tuple[RangeGrant, ...]] = {}
         self.tokens: dict[bytes, Token] = {}
-        """This has the tokens by their SHA-256, the oldest first."""
+        """By their SHA-256, the oldest first."""
         self._bytes = 0
 
     def account(self, name: str) -> StoreAccount:

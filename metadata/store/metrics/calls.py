@@ -1,4 +1,4 @@
-"""This module counts and times the calls of etcd's API, for the `grpc_server_*` metrics."""
+"""Counts and times the calls of etcd's API, for the `grpc_server_*` metrics."""
 
 from __future__ import annotations
 
@@ -12,12 +12,12 @@ CODES: Final = (
     *("AlreadyExists", "PermissionDenied", "ResourceExhausted", "FailedPrecondition", "Aborted"),
     *("OutOfRange", "Unimplemented", "Internal", "Unavailable", "DataLoss", "Unauthenticated"),
 )
-"""These are the names of gRPC's status codes, in the order of their numbers."""
+"""The names of gRPC's status codes, by number."""
 _TYPES: Final = ("unary", "client_stream", "server_stream", "bidi_stream")
 
 
 class CallCounters:
-    """This counts the calls, bytes and durations of one method of etcd's API."""
+    """The calls, bytes and durations of one method of etcd's API."""
 
     __slots__ = ("_now_us", "handled", "kind", "received_bytes", "sent_bytes", "started", "took_us")
 

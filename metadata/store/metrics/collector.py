@@ -1,4 +1,4 @@
-"""This module reads the current values of a store member's metrics."""
+"""Reads the current values of a store member's metrics."""
 
 from __future__ import annotations
 

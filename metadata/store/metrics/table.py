@@ -1,5 +1,4 @@
-"""This module defines the metrics of a store's member. Some gauges end in `_total`, as they do in
-etcd."""
+"""The metrics of a store's member. Some gauges end in `_total`, as they do in etcd."""
 
 from __future__ import annotations
 
@@ -99,6 +98,5 @@ FAULTS: Final = _section(
         "Unexpected exceptions that ended a request, a connection or one run of a periodic task.",
     ),
 )
-"""This group of metrics counts unexpected exceptions in the whole process. It is kept out of
-SECTIONS, the list of the store's metrics, because a broker's admin port already exports its own
-such metrics."""
+"""Unexpected exceptions of the whole process. Not in SECTIONS, because a broker's admin port
+exports its own such metrics."""

@@ -1,4 +1,4 @@
-"""This package is the replicated state of a key-value store.
+"""The replicated state of a key-value store.
 
 - `machine` is the Raft state machine, and `feature_levels` says which formats it may write.
 - `keyspace` has the keys with their revisions. `leases`, `sessions` and `members` are the tables

@@ -1,5 +1,5 @@
-"""This module defines the store's feature levels. Like Kafka's `metadata.version`, the level says
-which formats of log entries and snapshots the members may write.
+"""The store's feature levels, which say what formats of log entries and snapshots the members may
+write, like Kafka's `metadata.version`.
 
 A store has one level, which is part of its replicated state and never falls. Each log entry and
 each snapshot records the level at which it was written. So the first entry with a higher level

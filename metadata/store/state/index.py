@@ -1,4 +1,4 @@
-"""This module is a sorted index that has one version of each key, packed as bytes (`packing`).
+"""A sorted index with one version of each key, packed as bytes (`packing`).
 
 The versions are kept in short tuples. A dictionary of millions of keys would pause the event loop
 when it grows, and lists would pause it whenever the garbage collector scans them. Tuples never
@@ -22,8 +22,7 @@ Batch = tuple[bytes, ...]
 
 
 class VersionIndex:
-    """This finds packed versions by name, which is the escaped form of a key
-    (`packing.name_of`)."""
+    """Finds packed versions by name, the escaped form of a key (`packing.name_of`)."""
 
     __slots__ = ("_bounds", "_chunks", "size")
 

@@ -1,5 +1,4 @@
-"""This module keeps multi-version keys: every change creates a revision, and recent revisions can
-still be read.
+"""Multi-version keys: every change creates a revision, and recent revisions can still be read.
 
 Two indexes have the newest version of each key, one for live keys and one for deleted keys. A
 deletion is a version too, a tombstone. Each version refers to the previous one, until that is
@@ -56,13 +55,12 @@ RUN_BYTES: Final = 2**30
 bytes, instead of reading them all to measure their size."""
 
 StoredRows = Iterable[Sequence[Any]]
-"""These are rows as a snapshot has them: tuples, or lists if they were decoded from CBOR."""
+"""Rows as a snapshot has them: tuples, or lists if they were decoded from CBOR."""
 
 
 @dataclass(slots=True)
 class Operations:
-    """This counts the operations that this process has performed, for metrics. It is not part of
-    the replicated state."""
+    """Counts of the operations in this process, for metrics; not part of the replicated state."""
 
     ranges: int = 0
     puts: int = 0
@@ -73,13 +71,13 @@ class Operations:
 
 
 class Keyspace:
-    """This holds all keys as of `revision`, and their history since `compacted`."""
+    """All keys as of `revision`, and their history since `compacted`."""
 
     def __init__(self) -> None:
         self.revision = 1
-        """This is the revision of the last change. An empty store has revision 1, as in etcd."""
+        """Of the last change. An empty store has revision 1, as in etcd."""
         self.compacted = 0
-        """This is the oldest revision that can be read, or 0 if nothing was compacted yet."""
+        """The oldest revision that can be read, or 0 before the first compaction."""
         self.history_bytes = 0
         """Superseded versions and tombstones take this much of `bytes_used`."""
         self.leases = LeaseTable()
@@ -87,19 +85,18 @@ class Keyspace:
         self.past_deletions = PastDeletions()
         self._bytes = 0
         self._versions = Versions()
-        """This has all versions in the order of their writes, so that snapshots are the same on
-        every member."""
+        """In the order of their writes, so that snapshots are the same on every member."""
         self._live = VersionIndex()
         self._gone = VersionIndex()
         self._firsts = array("Q", [1])
-        """This has the number of each revision's first version, starting at revision `compacted`,
-        or at 1 before any compaction."""
+        """The number of each revision's first version, from revision `compacted` on, or from 1
+        before any compaction."""
         self._uncommitted = 1
-        """This is the sequence number of the first key version that belongs to no completed
-        revision yet. The next `commit` makes a revision of all versions from this one on."""
+        """The number of the first version that belongs to no revision yet. The next `commit` makes
+        a revision of all versions from this one on."""
         self._runs: dict[int, list[range]] = {}
-        """This maps each revision that has deleted many keys at once to the ranges of sequence
-        numbers that its tombstones have. Within such a range, the tombstones are sorted by key."""
+        """For each revision that deleted many keys at once, the ranges of its tombstones' numbers.
+        Within such a range, the tombstones are sorted by key."""
         self._work: Iterator[object] | None = None
         self._reserved = 0
         """A large deletion that is still in progress has reserved the sequence numbers below this

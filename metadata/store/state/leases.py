@@ -1,5 +1,8 @@
-"""This module is the table of leases and their keys. It has no deadlines, because the leader's
-clock decides when a lease expires (`metadata.store.lessor`)."""
+"""The table of leases and their keys.
+
+It has no deadlines, because the leader's clock decides when a lease expires
+(`metadata.store.lessor`).
+"""
 
 from __future__ import annotations
 
@@ -17,8 +20,6 @@ def unsigned(lease: int) -> int:
 
 
 class LeaseTable:
-    """This holds the leases and the keys attached to them, as part of the replicated state."""
-
     __slots__ = ("_keys", "_ttl", "bytes_used")
 
     def __init__(self) -> None:

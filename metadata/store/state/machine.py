@@ -1,5 +1,4 @@
-"""This module is the store's Raft state machine. It applies batches of writes, and produces their
-answers.
+"""The store's Raft state machine, which applies batches of writes and produces their answers.
 
 A log entry is one byte with the feature level (the format's version), and a CBOR list of the writes
 that the leader has batched together. A write is `[session, number, arrived, operation]`, where the
@@ -71,7 +70,7 @@ from raftlog.types import Buffer, LogPosition
 from raftlog.untrusted_cbor import ONLY_BIGNUMS, InvalidCbor, decode_plain, decode_stored
 
 GROUP: Final = 1
-"""This is the id of a store's Raft group."""
+"""The id of a store's Raft group."""
 ENTRY_BYTES_MAX: Final = REQUEST_BYTES_MAX + 64 * 1024
 """A log entry may have this size, which fits the largest request with its envelope."""
 SLICE_ITEMS: Final = 500
@@ -94,7 +93,7 @@ _ENTRY_HEAD = Struct(">BBI")
 _FOUR, _FIVE = b"\x84", b"\x85"
 """A CBOR list of four or five items begins with these bytes."""
 _ARRAY: Final = 0x9A
-"""This byte begins a CBOR list whose length follows in four bytes."""
+"""The first byte of a CBOR list whose length follows in four bytes."""
 
 Item = TypeVar("Item")
 Answer = Sequence[Any]
@@ -215,8 +214,7 @@ def changes_data(entry: Buffer) -> bool:
 
 
 class ReplicatedObjects(Protocol):
-    """This is additional replicated state, whose methods are called by writes. `metadata.syncobj`
-    implements it."""
+    """Further replicated state, whose methods writes call; `metadata.syncobj` implements it."""
 
     def call(self, calls: Sequence[Sequence[Any]]) -> Any:
         """Apply a replicated batch of method calls, each a method's name and its arguments, to the
@@ -231,30 +229,28 @@ class ReplicatedObjects(Protocol):
 
 
 class StoreMachine:
-    """This is the store's Raft `StateMachine`. It is deterministic, so all members that have
-    applied the same entries have the same state."""
+    """The store's `StateMachine`. It is deterministic: the same entries give the same state."""
 
     def __init__(self, objects: ReplicatedObjects | None = None) -> None:
         self.objects = objects
         self.level = LEVEL_MIN
-        """This is the store's feature level, which says what formats its members may write."""
+        """The store's feature level."""
         self.term = 0
-        """This is the Raft term of the last applied entry. It is not part of a snapshot."""
+        """Of the last applied entry; not part of a snapshot."""
         self.keys = Keyspace()
         self.sessions = SessionTable()
         self.members = MemberList()
         self.auth = Auth()
         self.permissions = KeyPermissions(self.auth)
         self.on_answer: OnAnswer = lambda session, number, answer: None
-        """This is called with the session, number and answer of every write that was applied."""
+        """Called with the session, number and answer of every applied write."""
         self.on_lease: Callable[[int, bool], None] = lambda lease, granted: None
-        """This is called with True when a lease was granted, and with False when it was revoked or
-        has expired."""
+        """Called with True when a lease was granted, and with False when it was revoked or has
+        expired."""
         self.on_restored: Callable[[], None] = lambda: None
         self.on_allocated: Callable[[int], None] = lambda bytes_used: None
-        """This callback reports the store's memory use in bytes. It is called each time the state
-        machine has read or freed a few more megabytes while applying log entries or restoring a
-        snapshot."""
+        """Called with the store's memory use in bytes, whenever applying entries or restoring a
+        snapshot has read or freed a few more megabytes."""
         self._allocated = self._noted = 0
         self.in_steps = False
         """If this is True, `apply` only starts applying a log entry, and the caller must call

@@ -1,4 +1,4 @@
-"""This module is the store's replicated list of members. Node ids are never reused."""
+"""The store's replicated list of members. Node ids are never reused."""
 
 from __future__ import annotations
 
@@ -13,25 +13,22 @@ NODE_BITS: Final = 32
 
 
 class ListedMember(NamedTuple):
-    """This describes one member in the store's replicated list."""
-
     node: int
     directory: bytes
-    """This is the id of the member's data directory, or b"" until its first start."""
+    """The id of the member's data directory, or b"" until its first start."""
     address: str
 
 
 class MemberList:
-    """This is the replicated list of members. It is empty until the first leader has written it."""
+    """The members of a store; empty until the first leader has written them."""
 
     __slots__ = ("last", "listed")
 
     def __init__(self) -> None:
         self.last = 0
-        """This is the last node id that was assigned."""
+        """The last node id that was assigned."""
         self.listed: tuple[ListedMember, ...] = ()
-        """This has all members. Each change replaces the tuple, so callers can detect changes by
-        identity."""
+        """Each change replaces the tuple, so callers can detect changes by identity."""
 
     def bootstrap(self, initial_voters: Iterable[Sequence[Any]]) -> None:
         """Set the initial members, unless the list exists already."""

@@ -1,5 +1,4 @@
-"""This module packs one version of a key into a single bytes object: its name, its value, and its
-numbers.
+"""Packs one version of a key into a single bytes object: its name, its value and its numbers.
 
 The name is the key, escaped and terminated. So packed versions sort by key, and an index needs no
 second copy of the key. Python's garbage collector does not track bytes, so it never scans them.
@@ -18,9 +17,9 @@ about half of that, and the rest allows for fragmentation of the heap."""
 VIEW_BYTES: Final = 4096
 """A value that is larger than this is not copied for a response."""
 _TAIL: Final = Struct("<5QqI")
-"""This is the layout of the integers at the end of a packed version of a key: the version's
-sequence number in the store, that of the key's previous version, the revisions of creation and
-modification, the key's count of writes, the lease id, and the length of the escaped key."""
+"""The end of a packed version: its sequence number, that of the key's previous version, the
+revisions of creation and modification, the key's count of writes, the lease id, and the length of
+the escaped key."""
 _END: Final = -_TAIL.size
 _OVERHEAD: Final = ROW_BYTES - _TAIL.size - 2
 

@@ -1,5 +1,4 @@
-"""This module remembers, in bounded memory, roughly which keys were deleted in revisions that have
-since been compacted.
+"""Remembers roughly, in bounded memory, which keys were deleted in compacted revisions.
 
 A watch whose next revision was compacted would normally fail. With this record, it can continue if
 none of its keys can have been deleted or changed in the gap.
@@ -14,7 +13,7 @@ PREFIX_BYTES_MAX: Final = 64
 
 
 class PastDeletions:
-    """This keeps the revision of the last deletion for each key prefix.
+    """The revision of the last deletion under each key prefix.
 
     Prefixes are shortened when there are too many. So this may report a deletion that only affected
     a nearby key, but never misses one. It is not part of the replicated state.

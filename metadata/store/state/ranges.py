@@ -1,5 +1,4 @@
-"""This module reads a range of keys: it counts, filters, sorts and limits them, in steps that take
-a millisecond or two."""
+"""Counts, filters, sorts and limits a range of keys, in steps of a millisecond or two."""
 
 from __future__ import annotations
 
@@ -16,7 +15,7 @@ from metadata.store.state.rows import KEY, VALUE
 from raftlog.time_slices import slices
 
 SORTED_ROWS: Final = 2048
-"""This many rows are sorted in one step. The sorted runs are merged afterwards."""
+"""Sorted in one step. The sorted runs are merged afterwards."""
 
 T = TypeVar("T")
 Steps = Generator[None, None, T]
@@ -116,8 +115,7 @@ def _sorted(batches: Iterable[Batch], field: int, descending: bool) -> Steps[Ite
 
 
 class _Value:
-    """This sort key compares the values of packed versions, without keeping copies of large
-    ones."""
+    """A sort key that compares the values of packed versions, without copies of large ones."""
 
     __slots__ = ("_start", "_whole")
 

@@ -1,5 +1,5 @@
-"""This module has results of reads and watches that are unpacked only during iteration, so large
-results need little extra memory.
+"""Results of reads and watches that are unpacked only during iteration, so that large ones need
+little extra memory.
 
 They refer to packed versions, and later writes or compactions do not affect them.
 """
@@ -19,11 +19,11 @@ Change = tuple[Row, Row | None]
 """A change is a new version of a key, and the previous version, or None if the key did not
 exist."""
 Pair = tuple[bytes, bytes | None]
-"""This is a `Change` whose two versions are still packed."""
+"""A `Change` whose two versions are still packed."""
 
 
 class RangeRows:
-    """This is the sequence of rows in a key range. Each row is unpacked when it is read."""
+    """The rows of a key range, each unpacked when it is read."""
 
     __slots__ = ("_batches", "_count", "_keys_only")
 
@@ -59,14 +59,14 @@ class RangeRows:
 
 
 class ChangeList:
-    """This has the changes that one revision has made within a range of keys."""
+    """The changes that one revision has made within a range of keys."""
 
     __slots__ = ("_parts", "size")
 
     def __init__(self, parts: Sequence[Iterable[Pair]], size: int) -> None:
         self._parts = parts
         self.size = size
-        """This is the approximate size of the changes in bytes, and 0 if there are none."""
+        """Approximate, in bytes; 0 if there are no changes."""
 
     def __iter__(self) -> Iterator[Change]:
         return self._unpacked(row_of)
@@ -86,9 +86,10 @@ class ChangeList:
 
 
 class ChangeRun:
-    """This iterates over a large group of key changes with consecutive sequence numbers, such as
-    the deletion of a big range. It reads them on demand, because collecting them all at once would
-    take too long."""
+    """Many changes with consecutive sequence numbers, such as the deletion of a big range.
+
+    They are read on demand, because collecting them all at once would take too long.
+    """
 
     def __init__(self, versions: Versions, start: int, stop: int) -> None:
         self._versions = versions.frozen()

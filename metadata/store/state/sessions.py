@@ -1,4 +1,4 @@
-"""This module keeps clients' sessions, so that a retried write is applied only once.
+"""Clients' sessions, by which a retried write is applied only once.
 
 A client opens a session, and numbers its writes from 1. Each answer is kept until a later write of
 the session acknowledges it. When there are too many sessions, or their answers need too much
@@ -19,8 +19,8 @@ from metadata.store.errors import InvalidRequest, SessionExpired
 from metadata.store.state.results import RangeRows
 
 RANDOM_IDS: Final = 1 << 62
-"""This is the lowest id of a client session with a randomly chosen id; such ids are below twice
-this value. Smaller ids belong to sessions that were numbered sequentially."""
+"""The lowest random session id; all are below twice this. Smaller ids belong to sessions that were
+numbered sequentially."""
 SESSIONS_MAX: Final = 10_000
 KEPT_BYTES_MAX: Final = 64 * 1024 * 1024
 ANSWER_BYTES_MAX: Final = 256 * 1024
@@ -36,18 +36,18 @@ large."""
 
 
 class SessionTable:
-    """This holds the open sessions and their stored answers, as part of the replicated state."""
+    """The open sessions and their stored answers, as part of the replicated state."""
 
     __slots__ = ("_last", "_open", "_owners", "bytes_kept")
 
     def __init__(self) -> None:
         self._last = 0
-        """This counts the sessions that were ever opened."""
+        """The number of sessions that were ever opened."""
         self._open: dict[int, tuple[int, dict[int, Answer]]] = {}
-        """This has the sessions by id, the least recently used first. Each is its lowest
-        unacknowledged write number, and the answers from that number on."""
+        """By id, the least recently used first: each session's lowest unacknowledged write number,
+        and the answers from that number on."""
         self._owners: dict[int, str] = {}
-        """This has the user who opened each session, for sessions that have one."""
+        """The user who opened each session, if any."""
         self.bytes_kept = 0
         """All stored answers take about this much memory."""
 

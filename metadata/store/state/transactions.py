@@ -1,4 +1,4 @@
-"""This module applies reads, writes and transactions to the store's keys.
+"""Applies reads, writes and transactions to the store's keys.
 
 Each operation's answer is plain data, in which a row is one version of a key as a tuple:
 

@@ -1,5 +1,5 @@
-"""This module loads the store's state from a backup file that a user supplies, and validates its
-content. The file's checksum detects damage, but does not prove that the content is valid.
+"""Loads the store's state from a user's backup file, and validates it. The file's checksum detects
+damage, but does not prove that the content is valid.
 
 Members skip this validation for their own Raft snapshots and their leader's, which they trust.
 """
@@ -25,9 +25,8 @@ _WRONG_SHAPE: Final = (TypeError, LookupError, AttributeError, ArithmeticError, 
 writes."""
 _MANY: Final = 2**31
 _COUNTER: Final = Int(0, 2**63 - 2**40)
-"""This schema bounds the counters in a backup file, such as the revision and the last session id.
-The bound is well below 2**63, because restoring raises counters by a large gap, and the new store
-keeps counting from there."""
+"""The bound on a backup's counters, such as the revision and the last session id. It is well below
+2**63, because restoring raises them by a large gap, and the new store counts on from there."""
 _HEAD: Final = tuple_of(
     revision=_COUNTER, session=_COUNTER, auth=BOOL, auth_revision=_COUNTER, changes=_COUNTER
 )

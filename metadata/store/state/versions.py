@@ -1,5 +1,4 @@
-"""This module keeps all versions of all keys in memory, each packed into one bytes object, and
-numbered in the order of their writes.
+"""All versions of all keys, in memory, each packed into one bytes object.
 
 The versions are stored in many short tuples, because one large dictionary or list would pause the
 event loop when it grows or when the garbage collector scans it.
@@ -19,8 +18,7 @@ CHUNK_MAX: Final = 56
 
 
 class Versions:
-    """This holds all versions of all keys, each packed as bytes, and looks them up by sequence
-    number. Versions are numbered from 1, in the order in which they were written."""
+    """Packed versions by sequence number: from 1, in the order of their writes."""
 
     __slots__ = ("_chunks", "_firsts", "_frozen", "_numbers", "_tail", "_tail_first", "next")
 
@@ -34,8 +32,8 @@ class Versions:
         """For each chunk (a short tuple of key versions), this has the lowest sequence number that
         belongs to it, so that a binary search finds a version's chunk."""
         self._tail: list[bytes] = []
-        """This list collects the newest versions of keys, which have consecutive sequence numbers.
-        At CHUNK_MAX items, it is converted to an immutable tuple, and a new list begins."""
+        """The newest versions, with consecutive numbers. At CHUNK_MAX they become a tuple, and a
+        new list begins."""
         self._tail_first = 1
         self._frozen: Versions | None = None
 
