@@ -99,8 +99,7 @@ if TYPE_CHECKING:
     )
 
 __version__ = "0.6.0"
-"""This is the version of raftlog and of quorate. The builds of both Python distributions read it
-from here."""
+"""Of raftlog and of quorate. The builds of both distributions read it from here."""
 
 __all__ = [
     # a service

@@ -65,14 +65,13 @@ number."""
 
 
 class ContainedFault(NamedTuple):
-    """This summarizes the unexpected exceptions that were caught at one place in the code, and did
-    not end the process."""
+    """A summary of the unexpected exceptions that were contained at one place in the code."""
 
     place: str
     total: int
     error: str
-    """This is the type name of the latest exception. Its message may contain clients' data, so only
-    the log has that."""
+    """The type name of the latest exception. Its message may contain clients' data, so only the log
+    has that."""
     is_recent: bool
 
     def sentence(self) -> str:
@@ -91,8 +90,7 @@ class _Place:
 
 
 class Contained(NamedTuple):
-    """This records one unexpected exception that did not end the process, and where it was caught.
-    Tests collect these with `watching`."""
+    """One contained exception, and where it was caught. Tests collect these with `watching`."""
 
     place: str
     error: Exception

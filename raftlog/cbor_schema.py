@@ -15,7 +15,7 @@ from typing import Any, Protocol
 
 _SHOWN = 80
 _SURROGATE = re.compile("[\ud800-\udfff]")
-"""This matches surrogates, the code points that Python's str allows and UTF-8 does not."""
+"""The code points that Python's str allows and UTF-8 does not."""
 
 
 class SchemaError(ValueError):
@@ -62,7 +62,7 @@ _Convert = Callable[[Any], Any]
 
 @dataclass(frozen=True, slots=True)
 class Int:
-    """This schema accepts an integer from `low` to `high`, inclusive."""
+    """An integer from `low` to `high`, inclusive."""
 
     low: int = -(2**63)
     high: int = 2**63 - 1
@@ -82,7 +82,7 @@ class Int:
 
 @dataclass(frozen=True, slots=True)
 class Text:
-    """This schema accepts a string of `low` to `high` characters that UTF-8 can encode."""
+    """A string of `low` to `high` characters that UTF-8 can encode."""
 
     high: int
     low: int = 0
@@ -99,7 +99,7 @@ class Text:
 
 @dataclass(frozen=True, slots=True)
 class Bytes:
-    """This schema accepts a byte string of `low` to `high` bytes."""
+    """A byte string of `low` to `high` bytes."""
 
     high: int
     low: int = 0
@@ -118,7 +118,7 @@ class Bytes:
 
 @dataclass(frozen=True, slots=True)
 class Id:
-    """This schema accepts an id of exactly `size` bytes, and with `or_empty` also an empty one."""
+    """An id of exactly `size` bytes or, with `or_empty`, an empty one."""
 
     size: int
     or_empty: bool = False
@@ -149,13 +149,12 @@ class _Anything:
 
 BOOL = _Bool()
 ANYTHING = _Anything()
-"""This schema accepts any value. Use it for values that are validated later, or never used."""
+"""The schema for values that are validated later, or never used."""
 
 
 @dataclass(frozen=True, slots=True)
 class OneOf:
-    """This schema accepts the integers or strings that are values of an enum, and converts them to
-    its members."""
+    """A member of an enum, encoded as its integer or string value."""
 
     type: type[Enum]
 
@@ -170,7 +169,7 @@ class OneOf:
 
 @dataclass(frozen=True, slots=True)
 class Maybe:
-    """This schema accepts None, or a value of the schema `kind`."""
+    """None, or a value of the schema `kind`."""
 
     kind: CborSchema
 
@@ -182,8 +181,7 @@ class Maybe:
 
 
 class Items:
-    """This schema accepts a list of `low` to `high` items of the schema `kind`, and unpacks it to a
-    tuple."""
+    """A list of `low` to `high` items of the schema `kind`, unpacked to a tuple."""
 
     __slots__ = ("_bounds", "_kind")
 
@@ -214,8 +212,7 @@ class Items:
 
 
 class Struct:
-    """This schema encodes an object as a list of its fields in a fixed order. `make` builds the
-    object from them."""
+    """An object, encoded as a list of its fields in a fixed order. `make` builds it from them."""
 
     __slots__ = ("_same", "_unpack", "fields", "make")
 
@@ -274,8 +271,7 @@ def tuple_of(**fields: CborSchema) -> Struct:
 
 @dataclass(frozen=True, slots=True)
 class Tagged:
-    """This schema encodes a union: a list whose first number selects one of `structs`, followed by
-    that struct's fields."""
+    """A union: a list whose first number selects one of `structs`, followed by its fields."""
 
     structs: tuple[Struct, ...]
 
@@ -293,7 +289,7 @@ class Tagged:
 
 @dataclass(frozen=True, slots=True)
 class Map:
-    """This schema accepts a map from any string keys to values of the schema `kind`."""
+    """A map from any string keys to values of the schema `kind`."""
 
     kind: CborSchema = ANYTHING
 
@@ -308,12 +304,11 @@ class Map:
 
 @dataclass(frozen=True, slots=True)
 class CborTable:
-    """This schema accepts a map with named fields. Unknown keys are ignored, so that later releases
-    can add some."""
+    """A map with named fields. Unknown keys are ignored, so that later releases can add some."""
 
     fields: Mapping[str, CborSchema]
     defaults: Mapping[str, Any] = field(default_factory=dict)
-    """These values stand in for keys that are missing because earlier releases do not send them."""
+    """For the keys that earlier releases do not send."""
 
     def pack(self, value: Mapping[str, Any]) -> dict[str, object]:
         return {name: self.fields[name].pack(each) for name, each in value.items()}

@@ -42,8 +42,8 @@ class Deadlines(Generic[T]):
         self._late_us = late_us
         self._heap: list[tuple[int, int, T]] = []
         self.due: dict[T, int] = {}
-        """This maps each item to the deadline under which it is in the heap. Any other heap entries
-        of that item are outdated. Callers must not change the mapping."""
+        """The deadline under which each item is in the heap. Any other heap entries of that item
+        are outdated. Callers must not change the mapping."""
         self._sequence = 0
         self._timer: Timer | None = None
         self._timer_us = 0

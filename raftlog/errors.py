@@ -10,12 +10,11 @@ from raftlog.types import ReplicaId
 
 
 class RaftError(Exception):
-    """This is the base class of the errors that raftlog raises on purpose."""
+    """The base class of the errors that raftlog raises on purpose."""
 
 
 class NotLeader(RaftError):
-    """This replica is not the leader, or cannot serve *yet* because the first entry of its term is
-    uncommitted."""
+    """The replica does not lead, or cannot serve *yet*: its term's first entry is uncommitted."""
 
     def __init__(self, text: str, leader: ReplicaId | None = None) -> None:
         """`leader` is the replica to retry at, if one is known. If it is this replica, retry
@@ -44,8 +43,10 @@ class Compacted(RaftError):
 
 
 class OfflineCause(IntEnum):
-    """This is the cause for which a replica was taken out of service. It decides whether the
-    replica may return at a restart. The numbers are stored on disk."""
+    """Why a replica was taken out of service.
+
+    It decides whether the replica may return at a restart. The numbers are stored on disk.
+    """
 
     DAMAGED = 1
     OUT_OF_REACH = 2
@@ -64,8 +65,7 @@ class OfflineCause(IntEnum):
 
 
 class OfflineReason(str):
-    """This string tells the operator why a replica is offline. Code must decide by its `cause`,
-    never by its words."""
+    """Why a replica is offline, for the operator. Code must decide by `cause`, not by the words."""
 
     __slots__ = ("cause",)
     cause: OfflineCause
@@ -147,7 +147,7 @@ class CannotSave(RaftError):
 
 
 class GroupOffline(RaftError):
-    """This replica of one group is out of service: it no longer votes, acknowledges or leads.
+    """One group's replica is out of service: it no longer votes, acknowledges or leads.
 
     The process and its other groups continue. The text has the reason.
     """

@@ -14,7 +14,7 @@ LOWEST_PICKED = 10_000
 ATTEMPTS_MAX = 10_000
 RESERVED_MAX = 64
 _reserved: deque[int] = deque()
-"""These are the descriptors of the UDP sockets that reserve the most recently picked ports."""
+"""The descriptors of the UDP sockets that reserve the most recently picked ports."""
 
 
 def pick(count: int) -> list[int]:

@@ -15,11 +15,11 @@ and 1."""
 
 
 class HistogramCounts(NamedTuple):
-    """This holds the counts of a histogram's buckets at one moment, and is immutable."""
+    """An immutable copy of a histogram's buckets."""
 
     buckets: tuple[int, ...] = (0,) * BUCKETS
     total: int = 0
-    """This is the sum of all recorded values."""
+    """The sum of all recorded values."""
 
     @property
     def number(self) -> int:

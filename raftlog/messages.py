@@ -98,7 +98,7 @@ class SnapshotReply(NamedTuple):
 
     term: int
     index: int  # type: ignore[assignment]  # takes the name of tuple.index
-    """This is the snapshot's last index, by which the leader recognizes late replies about another
+    """The snapshot's last index, by which the leader recognizes late replies about another
     snapshot."""
     cursor: int
     installed: bool

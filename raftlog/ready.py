@@ -27,16 +27,20 @@ from raftlog.types import Configuration, Entry, HardState, ReplicaId, Role, Snap
 
 
 class ReadState(NamedTuple):
-    """This answers a request for a linearizable read: the read with the id `context` may be served
-    once entry `index` is applied. A negative `index` means that the caller should retry."""
+    """Permission to serve the linearizable read `context` once entry `index` is applied.
+
+    A negative `index` means that the caller should retry.
+    """
 
     context: int
     index: int  # type: ignore[assignment]  # takes the name of tuple.index
 
 
 class SoftState(NamedTuple):
-    """This is what a replica knows of its role, term and leader. `confirmed` is true once an entry
-    of the current term is committed."""
+    """What a replica knows of its role, term and leader.
+
+    `confirmed` is true once an entry of the current term is committed.
+    """
 
     role: Role
     term: int
@@ -91,8 +95,8 @@ class Ready:
     number: int
     """The number rises by one with each Ready. The engine passes it to `Node.stored`."""
     must_store: bool = False
-    """This is true if the Ready has anything to write. The engine must then call `Node.stored` once
-    the write is durable."""
+    """True if there is anything to write. The engine must then call `Node.stored` once the write is
+    durable."""
     messages: list[tuple[ReplicaId, Message]] = field(default_factory=list)
     hard_state: HardState | None = None
     truncate_from: int = 0
@@ -105,10 +109,9 @@ class Ready:
     """Entries up to this index are committed, and may be applied. It never falls."""
     reads: list[ReadState] = field(default_factory=list)
     soft_state: SoftState | None = None
-    """This has the new role, term and leader if they have changed, and is None otherwise."""
+    """The new role, term and leader; None if they have not changed."""
     configuration: Configuration | None = None
-    """This has the active voters and learners if they have changed. The change may not be committed
-    yet."""
+    """The active voters and learners, if they have changed. The change may not be committed yet."""
     paused: Sequence[PausedRead] = ()
     has_news: bool = True
     """If this is false, the engine can skip `snapshot_wanted`, `reads`, `soft_state`,

@@ -1,5 +1,4 @@
-"""Defines the interfaces to time and the disk, so that simulations can replace them and inject
-faults.
+"""The interfaces to time and the disk, which simulations replace to inject faults.
 
 `Reactor` has the clock, random numbers, deferred calls and storage threads. `FileSystem` is the
 disk. raftlog.host implements them on trio and the operating system; raftlog.testing implements them
@@ -17,32 +16,28 @@ from raftlog.types import Buffer
 
 
 class Timer(Protocol):
-    """A timer is the handle of a scheduled callback, with which it can be cancelled."""
+    """The handle of a scheduled callback."""
 
     def cancel(self) -> None:
         """Cancel the callback; does nothing if it has run already."""
 
 
 class Reactor(Protocol):
-    """The reactor is a process's event loop: it provides time, randomness, timers and threads for
-    blocking work."""
+    """A process's event loop: time, randomness, timers and threads for blocking work."""
 
     random: Random
 
     def now_us(self) -> int:
-        """Return the monotonic time in microseconds. It never goes back, and is unrelated to the
-        wall clock."""
+        """Return the monotonic time, which never goes back and is unrelated to the wall clock."""
 
     def wall_ms(self) -> int:
-        """Return the wall clock in milliseconds since 1970 UTC. Raft's safety never depends on
-        it."""
+        """Return milliseconds since 1970 UTC. Raft's safety never depends on this clock."""
 
     def call_at(self, when_us: int, callback: Callable[[], None]) -> Timer:
         """Run `callback` once `now_us() >= when_us`."""
 
     def call_soon(self, callback: Callable[[], None]) -> None:
-        """Run `callback` at the end of this iteration of the event loop, after the events that are
-        ready now."""
+        """Run `callback` at the end of this iteration, after the events that are ready now."""
 
     def offload(
         self,
@@ -51,8 +46,7 @@ class Reactor(Protocol):
         *,
         background: bool = False,
     ) -> None:
-        """Run the blocking function `job` on the storage thread, and then `done(error or None)` on
-        the event loop.
+        """Run `job` on the storage thread, and then `done(error or None)` on the event loop.
 
         Jobs of one thread run in the order given, one at a time. With `background`, a second thread
         is used, so that syncs of segment files do not delay those of the write-ahead log.
@@ -61,8 +55,7 @@ class Reactor(Protocol):
     def offload_read(
         self, job: Callable[[], object], done: Callable[[BaseException | None], None]
     ) -> None:
-        """Run the blocking read `job` on a thread of its own, then `done(error or None)` on the
-        loop.
+        """Run the read `job` on a thread of its own, and then `done(error or None)` on the loop.
 
         Such jobs run concurrently, finish in any order, and may hang. The caller limits their
         number. Only brokers use this method.
@@ -70,7 +63,7 @@ class Reactor(Protocol):
 
 
 class File(Protocol):
-    """An open file is read and written at explicit byte offsets. Every method may raise OSError."""
+    """An open file, read and written at explicit offsets. Every method may raise OSError."""
 
     def pwrite(self, buffers: Sequence[Buffer], offset: int) -> None:
         """Write all of `buffers` one after another at `offset`, or raise."""
@@ -79,15 +72,13 @@ class File(Protocol):
         """Read `length` bytes at `offset`. Fewer are returned only at the end of the file."""
 
     def pread_nowait(self, length: int, offset: int) -> bytes | None:
-        """Read `length` bytes at `offset` if all of them are in the page cache. Otherwise return
-        None, without waiting for the disk."""
+        """Read like `pread` if all bytes are in the page cache; otherwise return None at once."""
 
     def pread_once(self, length: int, offset: int) -> bytes:
         """Read like `pread`, but do not leave the bytes in the page cache."""
 
     def sync(self) -> None:
-        """Make everything written so far durable, with fdatasync. A failed sync must not be
-        retried."""
+        """Make all writes so far durable, with fdatasync. A failed sync must not be retried."""
 
     def truncate(self, size: int) -> None:
         """Shorten the file to `size` bytes, or extend it with zeros."""
@@ -100,25 +91,23 @@ class File(Protocol):
 
 
 class DirectFile(File, Protocol):
-    """This kind of file also supports direct I/O, which bypasses the page cache. A FileSystem need
-    not offer it."""
+    """A file with direct I/O, which bypasses the page cache. A FileSystem need not offer it."""
 
     def pwrite_direct(self, buffers: Sequence[Buffer], offset: int) -> None:
-        """Write like `pwrite`, but wait for the disk, and keep whole blocks out of the page cache.
-        The bytes are still not durable before a `sync`."""
+        """Write like `pwrite`, but wait for the disk, and keep whole blocks out of the cache.
+
+        The bytes are still not durable before a `sync`.
+        """
 
 
 class FileSystem(Protocol):
-    """A file system gives access to one directory tree. Paths are relative to its root and
-    separated by '/'; '..' is refused."""
+    """One directory tree. Paths are relative to its root, with '/'; '..' is refused."""
 
     def open(self, path: str, *, create: bool = False) -> File:
-        """Open a file for reading and writing. A missing file raises FileNotFoundError, unless
-        `create` is set."""
+        """Open a file to read and write; without `create`, it may raise FileNotFoundError."""
 
     def try_open(self, path: str) -> File:
-        """Open an existing file without ever waiting for a free descriptor, for a read that is
-        allowed to fail."""
+        """Open an existing file without waiting for a free descriptor, for a read that may fail."""
 
     def exists(self, path: str) -> bool:
         """Return whether a file or a directory exists at `path`."""

@@ -119,8 +119,11 @@ class PinnedFile(Protocol):
 
 
 class FileEnd(NamedTuple):
-    """This locates a log's newest payloads: those of the DATA entries from `first_index` on lie
-    back to back in `file`, and end at byte `size`."""
+    """Where a log's newest payloads are.
+
+    Those of the DATA entries from `first_index` on lie back to back in `file`, and end at byte
+    `size`.
+    """
 
     file: PinnedFile
     first_index: int

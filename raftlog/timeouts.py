@@ -19,7 +19,7 @@ SLICE_US = 50_000
 
 
 class Timeout:
-    """This is the handle of one pending timeout. Cancel it when the awaited event has occurred."""
+    """The handle of a pending timeout. Cancel it when the awaited event has occurred."""
 
     __slots__ = ("_callback", "_slice")
 
@@ -49,8 +49,8 @@ class Timeouts:
         self._reactor = reactor
         self._slices: dict[int, dict[Timeout, None]] = {}
         self._numbers: list[int] = []
-        """This heap holds the keys of `_slices`, the buckets of timeouts with nearly the same
-        deadline, so that the earliest bucket comes first."""
+        """A heap of the keys of `_slices`, the buckets of timeouts with nearly the same
+        deadline."""
         self._timer: Timer | None = None
         self._timer_number = 0
 

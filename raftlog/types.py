@@ -100,8 +100,7 @@ class Entry(NamedTuple):
     term: int
     kind: EntryKind
     base: int
-    """This is the entry's first offset. An entry that takes no offsets has the log's next offset
-    here."""
+    """The entry's first offset. An entry that takes no offsets has the log's next offset here."""
     span: int
     payload: bytes
 
@@ -125,7 +124,7 @@ class LogPosition(NamedTuple):
     index: int  # type: ignore[assignment]  # takes the name of tuple.index
     term: int
     offset: int
-    """This is the first offset after entry `index`."""
+    """The first offset after entry `index`."""
 
 
 ZERO_POSITION = LogPosition(0, 0, 0)

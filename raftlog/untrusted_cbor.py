@@ -20,12 +20,12 @@ import cbor2
 from raftlog.types import Buffer
 
 _NEGATIVE, _TEXT, _MAP = 1, 3, 5
-"""These are three of CBOR's major types. The validation of untrusted input relies on the order of
-those types: numbers, strings, lists, maps."""
+"""Three of CBOR's major types. Validation relies on the types' order: numbers, strings, lists,
+maps."""
 _WHOLE: Final = frozenset([*range(24), *range(0x20, 0x38), 0xF4, 0xF5, 0xF6])
 """Each of these bytes is a complete CBOR value: -24 to 23, false, true or null."""
 _SHORT_NUMBERS: Final = {0x18: 2, 0x19: 3, 0x1A: 5}
-"""This maps the first byte of an unsigned integer of up to 32 bits to its encoded size."""
+"""The encoded size of an unsigned integer of up to 32 bits, by its first byte."""
 _INT64_MAX = 2**63 - 1
 
 
@@ -94,8 +94,8 @@ class CborScan:
 
     __slots__ = ("_at", "_data", "_depth_left", "_items_left")
     _text_keys_parity: ClassVar[int] = 0
-    """This selects which items of a CBOR map must be text. Keys and values alternate, so 0 selects
-    the keys; -1 selects nothing, and allows keys of any type."""
+    """Which items of a map must be text. Keys and values alternate, so 0 selects the keys; -1
+    selects nothing, and allows keys of any type."""
 
     def __init__(self, data: bytes, items_max: int, depth_max: int) -> None:
         self._data = data

@@ -17,12 +17,12 @@ RESERVED_INODES_PERCENT: Final = 5
 
 
 class Volume(NamedTuple):
-    """This is the capacity and the free space of one file system, at one moment."""
+    """The capacity and free space of one file system, at one moment."""
 
     total_bytes: int
     free_bytes: int
     total_inodes: int = 0
-    """This is the file system's number of inodes, or 0 if it does not limit them, as with btrfs."""
+    """0 if the file system does not limit them, as with btrfs."""
     free_inodes: int = 0
     device: int = 0
 

@@ -17,8 +17,8 @@ MAX_MEMBERS = 255
 """The encoding allows at most this many replicas in each list of a configuration."""
 
 SHARED_MAX = 256
-"""This many encoded and decoded configurations are cached, because thousands of groups may have the
-same one."""
+"""The number of cached configurations, encoded and decoded. Thousands of groups may have the same
+one."""
 
 _VERSION = 1
 _MEMBER = struct.Struct(">IB")

@@ -53,7 +53,7 @@ from raftlog.types import (
 
 
 class NodeStatistics(NamedTuple):
-    """This holds one Raft replica's role and log positions at one moment, for metrics."""
+    """One replica's role and log positions at one moment, for metrics."""
 
     role: Role
     term: int
@@ -65,10 +65,10 @@ class NodeStatistics(NamedTuple):
     uncommitted_bytes: int
     waiting_reads: int
     held_messages: int
-    """This many messages are held back until the current term and vote are durable."""
+    """Held back until the current term and vote are durable."""
     unstored_writes: int
-    """This many batches of Raft output (`Ready`) have entries or a vote that the caller has begun
-    to store, and has not yet reported as durable."""
+    """The number of `Ready`s with entries or a vote that the caller has begun to store, and has not
+    yet reported as durable."""
 
 
 class Node:

@@ -92,15 +92,14 @@ class Progress:
         `next` are in flight. In PROBE, sending does not advance it."""
         self.state = ProgressState.PROBE
         self.probe_sent = False
-        """This is true while the leader waits for the reply to a probe (a single append that looks
-        for the index where the follower's log matches), and so may send no second one."""
+        """True while the leader waits for the reply to a probe (a single append that looks for the
+        index where the follower's log matches), and so may send no second one."""
         self.probe_end = 0
         """The unanswered probe (a single append that looks for where the follower's log matches)
         ends at this index. It is 0 if no probe is in flight, or if the probe is no larger than
         `SMALL_PROBE_BYTES`."""
         self.paused = False
-        """This is true while replication to the follower waits for its next entries to be read from
-        the leader's disk."""
+        """True while the follower's next entries are being read from the leader's disk."""
         self.inflight: list[tuple[int, int]] = []
         """Each pipelined append that awaits its ack is listed as (last index, payload bytes),
         oldest first. The list is empty outside REPLICATE."""
@@ -115,29 +114,29 @@ class Progress:
         """The follower has every entry that was committed at this time, like Kafka's
         `lastCaughtUpTimeMs`. -1 means that no such time is known."""
         self.target = 0
-        """This was the leader's commit index at the time `target_us`. Once the follower
-        acknowledges it, the follower counts as having been caught up at that time. So a follower
-        that is always a little behind a busy leader still counts as keeping up."""
+        """The leader's commit index at `target_us`. Once the follower acknowledges it, the follower
+        counts as having been caught up at that time. So a follower that is always a little behind a
+        busy leader still counts as keeping up."""
         self.target_us = -1
         self.beat_us = 0
         """The leader last sent the follower a heartbeat at this time; 0 makes the next one due."""
         self.beats = 0
         self.covered = False
-        """This is true while the one heartbeat that the leader's node sends the follower's node,
-        for all groups, replaces this group's own heartbeats."""
+        """True while the two nodes' shared heartbeat, one for all groups, replaces this group's
+        own."""
         self.was_covered = False
         self.absent = False
-        """This is true while the leader's node has no connection to the follower's node."""
+        """True while the leader's node has no connection to the follower's."""
         self.delegated = False
-        """This is true while the heartbeat that the two nodes share for all groups also carries
-        this group's commit index, so that the leader need not send it."""
+        """True while the shared heartbeat also carries this group's commit index, so that the
+        leader need not send it."""
         self.told_commit = 0
-        """This is the largest commit index that was sent to the follower. The message may have been
+        """The largest commit index that was sent to the follower. The message may have been
         lost."""
         self.known_commit = 0
-        """This is the largest commit index that the follower is known to have. It is -1 from when
-        the group goes back from the nodes' shared heartbeat to its own, until the follower reports
-        one: it may have restarted."""
+        """The largest commit index that the follower is known to have. It is -1 from when the group
+        goes back from the nodes' shared heartbeat to its own, until the follower reports one: it
+        may have restarted."""
         self.read_round = 0
         """The follower has confirmed this leadership in all ReadIndex rounds up to this number."""
         self.snapshot_index = 0

@@ -43,8 +43,7 @@ further term, at most this many times."""
 
 @dataclass(slots=True)
 class Write:
-    """This records one write of Raft state to the disk that has been handed out (in a `Ready`), and
-    not yet reported as durable."""
+    """A write that was handed out in a `Ready`, and not yet reported as durable."""
 
     number: int
     last_index: int
@@ -142,14 +141,14 @@ class RaftReplica:
         """The replica does not vote until its log has an entry of a later term than this. It is -1
         for an initial voter."""
         self.deposes_leader = self.is_suspect = False
-        """These two flags are set when another process, on a copy of this replica's disk, has voted
-        and acknowledged entries under the same id. `deposes_leader` makes this replica force the
-        next leader that it hears to step down, and `is_suspect` marks that it must catch up before
-        it votes. See `Node.catch_up_before_voting`."""
+        """Set when another process, on a copy of this replica's disk, has voted and acknowledged
+        entries under the same id. `deposes_leader` makes this replica force the next leader that it
+        hears to step down, and `is_suspect` marks that it must catch up before it votes. See
+        `Node.catch_up_before_voting`."""
         self.outbound: ReplicationThrottle | None = None
         self.inbound: ReplicationThrottle | None = None
-        """These throttles limit the data sent to learners, and received as a learner. All groups of
-        a node share them."""
+        """The limits on the data sent to learners, and received as a learner. All groups of a node
+        share them."""
         self.pledge()
 
     @property

@@ -16,7 +16,7 @@ from raftlog.types import ReplicaId, Role, SnapshotMeta
 
 
 class RoleEvent(Enum):
-    """These events can change a replica's role. Each value describes its event."""
+    """What can change a replica's role. Each value describes its event."""
 
     ELECTION_DUE = "no leader heard in time, or asked to campaign"
     PRE_VOTE_WON = "a quorum would vote for us"
@@ -97,49 +97,46 @@ def diagram() -> str:
 
 @dataclass(slots=True)
 class Incoming:
-    """This tracks a snapshot that a follower is receiving. It is dropped when the leader
-    changes."""
+    """A snapshot that a follower is receiving. It is dropped when the leader changes."""
 
     meta: SnapshotMeta
     cursor: int
     """The follower expects the chunk that starts at this byte position."""
     reply_due: bool = False
-    """This is true while the follower still has to request the next chunk from the leader."""
+    """True while the follower still has to request the next chunk."""
 
 
 @dataclass(slots=True)
 class Follower:
-    """This holds what a replica tracks only as a follower. The follower may not know a leader
-    yet."""
+    """What a replica tracks only as a follower, which may not know a leader yet."""
 
     since_us: int
     """The election timer runs from this time, when the leader was last heard or the wait for one
     began."""
     timeout_us: int
     covered: bool = False
-    """This is true while the shared heartbeat from the leader's process stands in for this group's
-    own. The election timer is then off."""
+    """True while the shared heartbeat from the leader's process stands in for this group's own. The
+    election timer is then off."""
     matched: int = 0
     """Up to this index the log is known to match that of the current term's leader."""
     acked: int = 0
-    """This is the largest index that was acknowledged to the current leader."""
+    """The largest index that was acknowledged to the current leader."""
     ack_due: bool = False
     incoming: Incoming | None = None
     paused: bool = False
-    """This is true while the follower waits for a disk read, which it needs to advance its commit
-    index or to truncate its log."""
+    """True while the follower waits for a disk read, which it needs to advance its commit index or
+    to truncate its log."""
     paused_commit: int = 0
     """The follower will advance its commit index to this value, once the entry's end offset (the
     new high watermark) has been read from the disk."""
     paused_append: AppendRequest | None = None
-    """This append from the leader truncates the follower's log, and is retried once the data that
-    the truncation needs has been read from the disk."""
+    """An append that truncates the log, to be retried once the data that the truncation needs has
+    been read from the disk."""
 
 
 @dataclass(slots=True)
 class Candidate:
-    """This holds the state of one campaign. The replica's role tells whether it is a pre-vote or a
-    vote."""
+    """The state of one campaign. The replica's role tells whether it is a pre-vote or a vote."""
 
     due_us: int
     """The campaign times out at this time."""
@@ -149,17 +146,16 @@ class Candidate:
     """Requests are resent at this interval. It doubles each time, because many simultaneous
     elections may be slowing the voters down."""
     votes: dict[ReplicaId, bool] = field(default_factory=dict)
-    """This maps each voter to whether it granted its vote. Only a voter's first reply counts."""
+    """Whether each voter granted its vote. Only a voter's first reply counts."""
     forced: bool = False
 
 
 @dataclass(slots=True)
 class ReadRounds:
-    """This holds the linearizable reads that wait for a quorum to confirm the leadership."""
+    """The linearizable reads that wait for a quorum to confirm the leadership."""
 
     contexts: list[int] = field(default_factory=list)
-    """These are the ids of the linearizable reads that wait for the next round of ReadIndex
-    heartbeats to start."""
+    """The ids of the reads that wait for the next round of ReadIndex heartbeats to start."""
     rounds: list[tuple[int, int, int, list[int]]] = field(default_factory=list)
     """Each round that awaits its quorum is listed as (number, start time in microseconds, index to
     read at, contexts of its reads)."""
@@ -169,7 +165,7 @@ class ReadRounds:
 
 @dataclass(slots=True)
 class TransferInProgress:
-    """This tracks a leadership transfer, during which the leader accepts no proposals."""
+    """A leadership transfer, during which the leader accepts no proposals."""
 
     target: ReplicaId
     due_us: int = -1
@@ -179,8 +175,7 @@ class TransferInProgress:
 
 @dataclass(slots=True)
 class RaftLeader:
-    """This holds what a replica tracks only as the leader. It is discarded when the leader steps
-    down."""
+    """What a replica tracks only as the leader. It is discarded when the leader steps down."""
 
     own: Progress
     """The leader tracks its own durable index here, which counts towards a quorum like a
@@ -201,17 +196,14 @@ class RaftLeader:
     each write to an idle leader clears the general heartbeat deadline (`heartbeat_us`), so that a
     series of writes would postpone that heartbeat for ever."""
     send_due: bool = True
-    """This is true if the leader may have appends to send, and should look for them when it next
-    builds its output (`Ready`)."""
+    """True if there may be appends to send, so that the next `Ready` must look for them."""
     reads: ReadRounds = field(default_factory=ReadRounds)
     transfer: TransferInProgress | None = None
     departing: list[ReplicaId] = field(default_factory=list)
-    """These replicas were removed from the Raft group, but the leader keeps replicating to them
-    until they learn of their removal."""
+    """Removed replicas, to which the leader keeps replicating until they learn of their removal."""
     lease_until_us: int = 0
     """No other replica can lead before this time, so reads need no quorum. It is 0 without a lease:
     see `raftlog.core.reads`."""
     lease_void: bool = False
-    """This is true once the leader has sent TimeoutNow to transfer its leadership in this term. It
-    may then no longer serve reads from a lease, because voters may elect the chosen successor at
-    once, even during the lease."""
+    """True once the leader has sent TimeoutNow in this term. It may then no longer serve reads from
+    a lease, because voters may elect the chosen successor at once, even during the lease."""

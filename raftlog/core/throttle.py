@@ -30,14 +30,13 @@ class ReplicationThrottle:
     def __init__(self, bytes_per_s: int = UNLIMITED) -> None:
         self.bytes_per_s = bytes_per_s
         self.total_bytes = 0
-        """This counts all bytes that have passed the throttle, for metrics."""
+        """All that has passed the throttle, for metrics."""
         self._free_us = 0
         self._message_us = 0
-        """This is the size of the last message divided by the rate limit: the time for which it
-        blocks further messages."""
+        """How long the last message blocks further ones: its size divided by the rate limit."""
         self._waiting: dict[Hashable, int] = {}
-        """This maps each learner whose replication the throttle is delaying to the time when it
-        last asked to continue. The learners are in the order in which they were first refused."""
+        """When each delayed learner last asked to continue, in the order in which they were first
+        refused."""
 
     def limit(self, bytes_per_s: int) -> None:
         """Change the rate limit. If it differs from the old one, the bytes already sent no longer

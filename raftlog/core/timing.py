@@ -17,8 +17,7 @@ class Randrange(Protocol):
 
 
 class Timing(NamedTuple):
-    """These are a replica's timeouts and flow control limits. All replicas of a group should use
-    the same values."""
+    """A replica's timeouts and flow control limits, which should be the same in all of a group."""
 
     heartbeat_us: int = 50_000
     """A leader sends heartbeats, and retries what is unanswered, at this interval."""

@@ -9,7 +9,7 @@ from typing import Final
 
 DENIED: Final = (errno.EACCES, errno.EPERM, errno.EROFS)
 NO_SPACE: Final = (errno.ENOSPC, errno.EDQUOT, errno.EMFILE, errno.ENFILE, errno.ENOMEM)
-"""These errors mean a temporary lack of disk space, file descriptors or memory."""
+"""A temporary lack of disk space, file descriptors or memory."""
 
 
 class AccessDenied(PermissionError):

@@ -19,7 +19,7 @@ T = TypeVar("T")
 TRANSIENT = frozenset(
     {errno.EMFILE, errno.ENFILE, errno.ENOMEM, errno.ENOBUFS, errno.EAGAIN, errno.ETIMEDOUT}
 )
-"""These read errors are temporary, and do not mean that the file is damaged."""
+"""Read errors that do not mean that the file is damaged."""
 RESULTS_MAX: Final = 8
 """At most this many results of background reads wait to be taken. The oldest is dropped first."""
 
@@ -39,8 +39,8 @@ class ColdReads:
 
     def __init__(self) -> None:
         self.reactor: Reactor | None = None
-        """This event loop runs, on a background thread, the log reads that miss the page cache.
-        While it is None, every read blocks its caller."""
+        """Runs the reads that miss the page cache in a background thread. While it is None, every
+        read blocks its caller."""
         self._depth = 0
         self._results: dict[Hashable, Any] = {}
 

@@ -150,10 +150,9 @@ class OverlayFileSystem:
         self._below = below
         self._files: dict[str, _Node] = {}
         self._directories: set[str] = {""}
-        """This has the root, and the directories that were created only in memory."""
+        """The root, and the directories that were created only in memory."""
         self._hidden: set[str] = set()
-        """These paths of the underlying file system count as removed, with everything below
-        them."""
+        """Paths of the underlying file system that count as removed, with everything below them."""
 
     def open(self, path: str, *, create: bool = False) -> OverlayFile:
         """Open a file of the overlay. With `create`, a missing file is created only in memory."""

@@ -19,7 +19,7 @@ log = get_logger()
 
 FILE_NAME: Final = "members"
 FORMER_NAME: Final = "former-members"
-"""This file has the same format as `members`, and lists addresses that peers no longer use."""
+"""The file of the addresses that peers no longer use, in the format of `members`."""
 
 
 def write_addresses(fs: FileSystem, addresses: Mapping[int, str], name: str = FILE_NAME) -> None:

@@ -53,11 +53,11 @@ FILE_NAME: Final = "meta.properties"
 LOCK_NAME: Final = ".lock"
 FORMAT_VERSION: Final = 1
 RECOVERED_VERSION: Final = 2
-"""A data directory that records a forced recovery of the metadata quorum, or replicas that one gave
-up, needs at least this `format.version`."""
+"""The lowest `format.version` of a directory that has been through a forced recovery: one that
+records the recovery's id, or replicas that the recovery gave up."""
 FORMATTING_VERSION: Final = 3
-"""A data directory needs at least this `format.version` if it has the key `formatting`, a random
-number drawn when it was formatted. All new directories have it."""
+"""The lowest `format.version` of a directory with the key `formatting`, a random number drawn when
+it was formatted. All new directories have it."""
 UPGRADED_VERSION: Final = 4
 """From this `format.version` on, `meta.properties` gets no new keys. Such a version only makes
 earlier releases refuse a data directory whose files they cannot read."""
@@ -80,7 +80,7 @@ class Voter(NamedTuple):
 
     node_id: int
     directory_id: bytes
-    """These 16 bytes identify the voter's data directory."""
+    """16 bytes."""
     host: str
     port: int
 
@@ -100,20 +100,19 @@ class Properties(NamedTuple):
     cluster_id: str
     node_id: int
     directory_id: bytes
-    """These 16 bytes identify the data directory, and are never given to another one."""
+    """16 bytes that are never given to another directory."""
     voters: tuple[Voter, ...] = ()
     recovery: str = ""
-    """This identifies the last forced recovery of the metadata quorum, and is "" if there was
-    none."""
+    """The id of the metadata quorum's last forced recovery, or "" if there was none."""
     abandoned: tuple[ReplicaId, ...] = ()
     """A forced recovery gave up these replicas, so their messages are refused for ever. They are
     sorted."""
     formatting: bytes = b""
-    """These 16 random bytes let peers notice that the directory was formatted again under the same
-    id. They are empty if an earlier release formatted it."""
+    """16 random bytes, by which peers notice that the directory was formatted again under the same
+    id. Empty if an earlier release formatted it."""
     upgraded: int = 0
-    """This is the directory's `format.version` minus 3 if `mark_directory` has raised the version
-    to lock out earlier releases, and 0 otherwise."""
+    """The directory's `format.version` minus 3 if `mark_directory` has raised it to lock out
+    earlier releases; otherwise 0."""
 
     @property
     def format_version(self) -> int:

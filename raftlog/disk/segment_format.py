@@ -107,8 +107,7 @@ class SnapshotHeader(NamedTuple):
     position: LogPosition
     config_bytes: int
     crc: int
-    """This CRC covers everything after the header: the configuration and the application's
-    bytes."""
+    """Of everything after the header: the configuration and the application's bytes."""
     data_bytes: int
 
 

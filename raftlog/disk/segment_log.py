@@ -114,7 +114,7 @@ class SegmentLog:
         self._reader = SnapshotReader(fs, path)
         self._segments: list[RaftSegment] = []
         self._renames = self._renames_synced = 0
-        """These count the files created, renamed or removed, and how many of those changes are
+        """The number of files created, renamed or removed, and how many of those changes are
         durable."""
         self._failed: OSError | None = None
         self._last = meta.position
@@ -124,14 +124,13 @@ class SegmentLog:
         self._tail = Tail()
         self._cold = ColdReads()
         self._jobs: list[object] = []
-        """This has one placeholder object for each background sync of the log that has not
-        finished. The syncing thread removes it."""
+        """A placeholder for each unfinished background sync. The syncing thread removes it."""
         self._removed: list[File] = []
-        """These files are unlinked but still open, because a sync job may use them; see
+        """Files that are unlinked but still open, because a sync job may use them; see
         `release_job`."""
         self._covered: list[RaftSegment] = []
-        """These segment files are obsolete, because the newest snapshot covers all their entries.
-        `release_job` unlinks them once the snapshot is durable."""
+        """Segments whose entries are all covered by the newest snapshot. `release_job` unlinks them
+        once the snapshot is durable."""
 
     @classmethod
     def create(

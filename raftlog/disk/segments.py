@@ -44,9 +44,9 @@ class RaftSegment:
         self.ends = array("Q")
         self.end = SEGMENT_HEADER_BYTES
         self.changes = 1
-        """This counts the writes and truncations of the file, and `synced` counts those that are
-        durable. It starts at 1, because an earlier process may have truncated the file and exited
-        before a sync."""
+        """The number of the file's writes and truncations; `synced` counts the durable ones. It
+        starts at 1, because an earlier process may have truncated the file and exited before a
+        sync."""
         self.synced = 0
 
     @property

@@ -44,7 +44,7 @@ class SnapshotWriter:
     def __init__(self, fs: FileSystem, path: str, name: str, meta: SnapshotMeta) -> None:
         self.meta = meta
         self.data_bytes = 0
-        """This counts the bytes of the application's data that were written so far."""
+        """The application's bytes that were written so far."""
         self.free_bytes_min = 0
         """A write raises SnapshotDiskFull if it would leave fewer free bytes than this on the
         disk."""
@@ -141,8 +141,8 @@ class SnapshotReader:
         self._fs = fs
         self._path = f"{path}/snapshot"
         self._crcs: dict[int, int] = {}
-        """This maps each byte position at which a read of the snapshot has ended to the CRC up to
-        there, so that the next read can continue the checksum."""
+        """The CRC up to each position at which a read has ended, so that the next read can continue
+        it."""
 
     def size(self) -> int:
         """Return the size in bytes of the application's data in the snapshot."""

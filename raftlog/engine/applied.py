@@ -13,14 +13,16 @@ Wait = tuple[int, int, Callable[[], None]]
 
 
 class AppliedLog:
-    """This base class lets callers wait for a replica's progress. A subclass applies the entries
-    and advances `applied`."""
+    """Lets callers wait for a replica's progress.
+
+    A subclass applies the entries, and advances `applied`.
+    """
 
     def __init__(self) -> None:
         self.applied = 0
-        """This replica has applied all entries up to this index."""
+        """The index up to which all entries are applied."""
         self.state = SoftState(Role.FOLLOWER, 0, None, False)
-        """This holds the term and leader that this node knows of, and its own role."""
+        """The replica's own role, and the term and leader that it knows of."""
         self._waiting: list[Wait] = []
         self._waits = 0
         self._leadership_watchers: list[Callable[[SoftState], None]] = []

@@ -30,11 +30,11 @@ class GuardedReactor:
         self.wall_ms = reactor.wall_ms
         is_real = getattr(reactor, "contains_faults", False)
         self.boundary = Boundary(reactor.now_us, broken, strict=not is_real)
-        """This decides whether an unexpected exception in a request or a periodic task ends the
-        process. Every one does, unless the wrapped reactor sets `contains_faults`, as real ones do
-        and simulated ones do not."""
+        """Decides whether an unexpected exception in a request or a periodic task ends the process.
+        Every one does, unless the wrapped reactor sets `contains_faults`, as real ones do and
+        simulated ones do not."""
         self.background_jobs = 0
-        """This counts the unfinished jobs of the background thread and of the threads for reads."""
+        """The number of unfinished jobs in the background thread and in the threads for reads."""
 
     def call_at(self, when_us: int, callback: Callable[[], None]) -> Timer:
         """Run `callback` once `now_us() >= when_us`. An exception in it stops the engine."""

@@ -30,7 +30,7 @@ SLOTS_MAX = 512
 """The limit on simultaneous campaigns starts at `SLOTS`, and adapts between `SLOTS_MIN` and
 `SLOTS_MAX`."""
 HOPELESS_MAX = threshold(16, tiny=(1,))
-"""At most this many groups campaign although a majority of their voters is unreachable."""
+"""How many groups may campaign although a majority of their voters is unreachable."""
 _LAST = 1 - NEVER_US
 
 
@@ -43,35 +43,33 @@ class Campaigns:
         reaches_majority: Callable[[Group], bool],
         timing: Timing,
     ) -> None:
-        """`begin(group, now_us)` is called when a group that had to wait, because too many
-        elections were running, gets its turn. It starts that group's election, if one is still
-        needed."""
+        """`begin(group, now_us)` starts a queued group's election, if one is still needed."""
         self._begin = begin
         self._reaches_majority = reaches_majority
         self._quick_us = (timing.election_min_us + timing.election_max_us) // 2
         self._answer_us = timing.heartbeat_us
         self._timeout_us = 2 * timing.election_max_us
-        """An election that has lasted this long no longer counts towards the limit on simultaneous
-        elections."""
+        """After this long, an election no longer counts towards the limit."""
         self.under_way: dict[int, int] = {}
-        """This maps the id of each group whose election counts towards the limit on simultaneous
-        elections to the time when it began."""
+        """When each election that counts towards the limit began, by group id."""
         self._waiting: dict[int, tuple[int, Group]] = {}
-        """This maps the id of each group that waits for permission to start an election to its
-        priority and the group. Lower numbers go first."""
+        """The groups that wait for permission to campaign, by id, each with its priority. Lower
+        numbers go first."""
         self._order: list[tuple[int, int, int]] = []
-        """This heap orders the groups that wait for permission to start an election. Each item is
-        (priority, arrival number, group id); items of groups that no longer wait are skipped."""
+        """A heap of (priority, arrival number, group id). Items of groups that no longer wait are
+        skipped."""
         self._arrivals = 0
         self._hopeless: set[int] = set()
         self._cut_off: dict[int, Group] = {}
-        """These groups do not campaign until an unreachable voter is back."""
+        """Groups that do not campaign until an unreachable voter is back."""
         self._slots = SLOTS
         self._shrunk_us = 0
 
     def admit(self, group: Group, now_us: int) -> bool:
-        """Return whether the group may start an election now. If not, it waits until fewer
-        elections are running, or until an unreachable voter returns."""
+        """Return whether the group may start an election now.
+
+        If not, it waits until fewer elections are running, or until an unreachable voter returns.
+        """
         if group.id == METADATA_GROUP:
             return True
         if not self._reaches_majority(group):
@@ -85,8 +83,7 @@ class Campaigns:
         return True
 
     def _enqueue(self, group: Group) -> None:
-        """Queue a group until the limit on simultaneous elections lets it start one. If it is
-        already queued, its priority can only rise."""
+        """Queue a group. If it is queued already, its priority can only rise."""
         rank = -group.written_us if group.campaigns_first else _LAST
         waiting = self._waiting.get(group.id)
         if waiting is None or rank < waiting[0]:
@@ -103,17 +100,16 @@ class Campaigns:
         return False
 
     def reconnected(self) -> list[Group]:
-        """Return the groups whose elections were postponed because most of their voters were
-        unreachable, and forget them. Call this when a voter is back; each group must then call
-        `admit` again."""
+        """Return and forget the groups that waited for unreachable voters.
+
+        Call this when a voter is back; each group must then call `admit` again.
+        """
         self._hopeless.clear()
         groups, self._cut_off = list(self._cut_off.values()), {}
         return groups
 
     def update(self, group: Group, now_us: int) -> None:
-        """Stop counting a group's election towards the limit on simultaneous elections, if it
-        has ended or timed out. The limit grows after a quick election, and is halved after a
-        slow one."""
+        """Free the slot of an election that has ended or timed out, and adapt the limit."""
         node, took_us = group.node, now_us - self.under_way[group.id]
         if node.role is not Role.FOLLOWER and not node.confirmed:
             if took_us >= self._answer_us and not self._reaches_majority(group):
@@ -128,14 +124,11 @@ class Campaigns:
         self._release(group, now_us)
 
     def forget(self, group: Group, now_us: int) -> None:
-        """Forget the running or queued election of a group that was removed or went offline, so
-        that another group can start one."""
+        """Drop the running or queued election of a group that was removed or went offline."""
         self._cut_off.pop(group.id, None)
         self._release(group, now_us)
 
     def _release(self, group: Group, now_us: int) -> None:
-        """Forget the group's running or queued election, and start as many queued ones as the limit
-        on simultaneous elections now allows."""
         self._waiting.pop(group.id, None)
         self.under_way.pop(group.id, None)
         while self._order and len(self.under_way) < self._slots:

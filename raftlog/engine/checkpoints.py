@@ -35,9 +35,10 @@ Job = Callable[[], None]
 
 
 class _Capture(NamedTuple):
-    """This records where a Raft group's log ended, and how often it had been truncated, when a sync
-    of its files was requested. It becomes a checkpoint if the log is not truncated again before
-    that sync ends."""
+    """A log's end and number of truncations, at the time when a sync of its files was requested.
+
+    It becomes a checkpoint if the log is not truncated again before that sync ends.
+    """
 
     group: Group
     checkpoint: Checkpoint
@@ -60,9 +61,9 @@ class Checkpoints:
         track its unsynced bytes (`WriteBack.counted`). `reactor` must stop the engine when a
         callback raises an exception."""
         self.run_all: RunAll = in_order
-        """This function runs a batch of jobs that sync groups' files, by default one after another.
-        An embedder with threads replaces it to run them concurrently, but not on the threads that
-        sync the write-ahead log."""
+        """Runs a batch of jobs that sync groups' files, by default one after another. An embedder
+        with threads replaces it to run them concurrently, but not on the threads that sync the
+        write-ahead log."""
         self._wal = wal
         self._reactor = reactor
         self._runs = runs

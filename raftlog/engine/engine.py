@@ -1,5 +1,5 @@
-"""Implements the engine's loop: it feeds events to the Raft groups, carries out their decisions in
-one batch per iteration of the event loop, and reports finished syncs back to them."""
+"""The engine's loop: it feeds events to the Raft groups, carries out their decisions in one batch
+per pass, and reports finished syncs back to them."""
 
 from __future__ import annotations
 
@@ -42,18 +42,18 @@ Decided = tuple[Group, Ready]
 
 
 def _ignore_bad_message(group: int, sender: ReplicaId, fault: PeerFault) -> None:
-    """Ignore a peer's invalid Raft message. This is the default for `on_bad_message`, because
-    modules that are compiled to C do not log; `raftlog.engine.network.identities` installs a
-    callback that does."""
+    """Ignore the message, because compiled modules do not log.
+
+    `raftlog.engine.network.identities` installs a callback that does.
+    """
 
 
 class Engine:
-    """Runs all Raft groups of one data directory. Every method must be called on the reactor's loop
-    thread."""
+    """Runs all Raft groups of one data directory. Call its methods only on the loop's thread."""
 
     node_type: ClassVar[type[Node]] = Node
-    """Each group's Raft core is of this class. Simulations substitute a subclass that reports to
-    their checker."""
+    """The class of each group's core. Simulations substitute a subclass that reports to their
+    checker."""
 
     def __init__(
         self,
@@ -66,8 +66,9 @@ class Engine:
         *,
         inline_sync_below_us: int = 0,
     ) -> None:
-        """`fail` is called once, and ends the process: with DiskFailed, or with an unexpected
-        exception (a bug, here or in an application). Nothing is sent after that.
+        """`fail` is called once, and ends the process; nothing is sent after that.
+
+        It gets DiskFailed, or an unexpected exception (a bug, here or in an application).
 
         A sync of the write-ahead log may run on the loop instead of the storage thread while syncs
         take less than `inline_sync_below_us` on average; see `raftlog.engine.wal_sync`.
@@ -80,40 +81,38 @@ class Engine:
         self.timing = timing
         self.on_app_frame: Callable[[ReplicaId, memoryview], None] = lambda peer, body: None
         self.on_leadership: Callable[[Group], None] = lambda group: None
-        """This is called when a group's role, term or leader changes on this node."""
+        """Called when a group's role, term or leader changes on this node."""
         self.on_peer_lost: Callable[[ReplicaId], None] = lambda peer: None
         self.on_bad_message: Callable[[int, ReplicaId, PeerFault], None] = _ignore_bad_message
-        """This is called with the group, the sender and the fault when a message is dropped for
-        breaking Raft's rules."""
+        """Called with the group, the sender and the fault when a message is dropped for breaking
+        Raft's rules."""
         self.on_rewound: Callable[[int], None] = lambda group: None
-        """This is called with a group's id once its replica is durably offline because the cluster
-        was restored from disk snapshots, and the group has continued from an earlier state than
-        this replica has. The callback may start the replica over with `restart_group`."""
+        """Called with a group's id once its replica is durably offline because the cluster was
+        restored from disk snapshots, and the group has continued from an earlier state than this
+        replica has. The callback may start the replica over with `restart_group`."""
         self.before_group_commit: Callable[[bool], None] = lambda is_election: None
-        """This hook runs before a group commit of the write-ahead log, and may add control records
-        (node-wide keys and values) to it. Its argument tells whether the group commit belongs to an
-        election.
+        """Called before a group commit, with whether that belongs to an election. It may add
+        control records (node-wide keys and values).
 
         It always runs if the group commit has more than partitions' entries, such as a vote or
         metadata. Otherwise it runs once per heartbeat interval.
         """
         self.has_voted = False
-        """This is true once this process has voted in a group that has other voters."""
+        """True once this process has voted in a group that has other voters."""
         self._noted_beat = -1
         self._is_election = self._is_catching_up = False
         self.has_space: Callable[[Group, Message, int], bool] | None = None
-        """This hook decides whether the disk has space for a leader's append or snapshot chunk of
-        the given size. If not, the message is dropped, and the leader sends it again. The metadata
-        group is exempt."""
+        """Tells whether the disk has space for a leader's append or snapshot chunk of the given
+        size. If not, the message is dropped, and the leader sends it again. The metadata group is
+        exempt."""
         self._transport = transport
         self._fail = fail
         self._failed = self._refusing = False
         self._failure: BaseException | None = None
         self._dirty: list[Group] = []
         self._heard: list[Group] = []
-        """These Raft groups have just had an event, such as a reply or a commit. The callbacks
-        that wait for that (`Group.when_heard`) run after the groups' output has been written and
-        sent."""
+        """Groups that have just had an event, such as a reply or a commit. Their `when_heard`
+        callbacks run after the output has been written and sent."""
         self._scheduled = False
         self._durable_callbacks: list[Callable[[], None]] = []
         self._turns = self._passes = self._in = self._unknown = 0
@@ -197,8 +196,9 @@ class Engine:
         timing: Timing | None = None,
         joined_after: int | None = None,
     ) -> Group:
-        """Start running a group whose log is open. Its creation must already be durable in the
-        write-ahead log (see `after_durable`).
+        """Start running a group whose log is open.
+
+        Its creation must already be durable in the write-ahead log (see `after_durable`).
 
         For a replica that joins an existing group, `joined_after` is the term of the group's last
         membership change (see `Node.joined`). It is None for an initial voter.
@@ -223,9 +223,10 @@ class Engine:
         return group
 
     def catch_up_before_voting(self) -> None:
-        """Make every group stop voting until it has caught up with a new leader. Call this when
-        another process, on a copy of this node's disk, may have voted and acknowledged entries
-        under the same id (see `Node.catch_up_before_voting`).
+        """Make every group stop voting until it has caught up with a new leader.
+
+        Call this when another process, on a copy of this node's disk, may have voted and
+        acknowledged entries under the same id (see `Node.catch_up_before_voting`).
 
         That also applies to groups that are added before `has_caught_up` returns True.
         """
@@ -235,22 +236,21 @@ class Engine:
             group.mark_dirty()
 
     def has_caught_up(self) -> bool:
-        """Return whether all Raft groups on this node may vote. The result is False from a call of
-        `catch_up_before_voting`, made when a second process has run on a copy of this node's disk,
-        until each group has caught up with a new leader."""
+        """Return whether all groups may vote again after `catch_up_before_voting`."""
         if self._is_catching_up:
             self._is_catching_up = any(each.node.is_catching_up for each in self.groups.values())
         return not self._is_catching_up
 
     def awake_groups(self) -> list[Group]:
-        """Return the groups that have a running Raft timer. Idle groups have none, and rely on the
-        heartbeats that the nodes share."""
+        """Return the groups with a running timer. Idle ones rely on the shared heartbeats."""
         return self._schedule.groups()
 
     def remove_group(self, group_id: int) -> None:
-        """Remove a group, for example because its topic was deleted. It may also be one that does
-        not run yet, because its creation is not yet durable in the write-ahead log. The caller
-        removes its files afterwards."""
+        """Remove a group, for example because its topic was deleted.
+
+        It may also be one that does not run yet, because its creation is not yet durable in the
+        write-ahead log. The caller removes its files afterwards.
+        """
         group = self.groups.pop(group_id, None)
         self.wal.stage_drop(group_id)
         if group is None:
@@ -263,8 +263,7 @@ class Engine:
         self.request_flush()
 
     def restart_group(self, group_id: int, creation: bytes) -> HardState:
-        """Start an offline replica over with an empty log, and return its term and vote, which it
-        keeps.
+        """Start an offline replica over with an empty log; it keeps the returned term and vote.
 
         The write-ahead log must already have durably recorded it as offline, and the caller must
         have removed its files. The caller then adds it again as a new group.
@@ -274,8 +273,7 @@ class Engine:
         return hard_state
 
     def runs(self, group: Group) -> bool:
-        """Return whether the group is in service: it is neither removed nor offline, and the engine
-        has not stopped."""
+        """Return whether the group is neither removed nor offline, and the engine still runs."""
         return not self._failed and self.groups.get(group.id) is group
 
     def take_offline(self, group: Group, reason: str) -> None:
@@ -287,19 +285,16 @@ class Engine:
         self._offline.take(group, reason)
 
     def add_offline(self, group_id: int, reason: str) -> None:
-        """Register a group of the write-ahead log as offline at startup, because it was offline
-        before or cannot be opened."""
+        """Register a group as offline at startup, because it was so before or cannot be opened."""
         self._offline.note(group_id, reason)
 
     def after_durable(self, callback: Callable[[], None]) -> None:
-        """Call `callback` once all records that were added to the write-ahead log so far are
-        durable."""
+        """Call `callback` once all that was added to the write-ahead log so far is durable."""
         self._durable_callbacks.append(callback)
         self.request_flush()
 
     def checkpoint(self, group: Group) -> None:
-        """Sync the Raft group's log files soon, and record in the write-ahead log how far they are
-        durable, instead of waiting until the write-ahead log recycles a segment."""
+        """Checkpoint the group soon, instead of when the write-ahead log recycles a segment."""
         self.after_durable(partial(self.checkpoints.request, group))
 
     def _checkpoint(self, groups: list[Group], done: Callable[[], None]) -> None:
@@ -308,13 +303,12 @@ class Engine:
     # --- events
 
     def peer_connected(self, replica: ReplicaId) -> None:
-        """Tell the engine that the handshake with the peer `replica` is complete."""
+        """Start using the connection to `replica`, whose handshake is complete."""
         self.reactor.guard(self.links.connected, replica)
         self.reactor.guard(self._schedule.peer_connected)
 
     def peer_disconnected(self, replica: ReplicaId) -> None:
-        """Tell the engine that the connection to `replica` has closed. The groups that this peer
-        led start elections."""
+        """Handle a closed connection: the groups that `replica` led start elections."""
         self.write_back.held.forget(replica)
         self.reactor.guard(self.links.disconnected, replica)
         self.reactor.guard(self.on_peer_lost, replica)
@@ -388,14 +382,17 @@ class Engine:
             group.mark_dirty()
 
     def refuse_entries(self, refuse: bool) -> None:
-        """Set whether to drop appends with data and snapshot chunks from leaders, because the disk
-        is nearly full. The metadata group is exempt. Elections continue, and so do the entries that
-        delete a log's oldest records: they are small, and free space."""
+        """Set whether to drop leaders' data and snapshot chunks, as the disk is nearly full.
+
+        The metadata group is exempt. Elections continue, and so do the entries that delete a log's
+        oldest records: they are small, and free space.
+        """
         self._refusing = refuse
 
     def coalesce_commits(self) -> None:
-        """From now on, send commit indexes with the one heartbeat that each pair of nodes shares,
-        instead of a Raft heartbeat per group (see `network.commits`).
+        """From now on, send commit indexes with the shared heartbeat (`network.commits`).
+
+        That saves a Raft heartbeat for each group.
 
         Call this only when no peer can run a release without this method: such a peer would close
         the connection.
@@ -428,8 +425,7 @@ class Engine:
         group.mark_dirty()
 
     def request_flush(self) -> None:
-        """Schedule `flush`, which writes and sends the pending output of all Raft groups, for the
-        end of this iteration of the event loop."""
+        """Schedule `flush` for the end of this iteration of the event loop."""
         if not self._scheduled and not self._failed:
             self._scheduled = True
             self.reactor.call_soon(self._flush_soon)
@@ -442,8 +438,7 @@ class Engine:
 
     @property
     def turns(self) -> int:
-        """Return a counter that rises once per heartbeat interval for as long as the engine's loop
-        runs, so that a watchdog can detect a stall."""
+        """A counter that rises once per heartbeat interval, so that a watchdog sees a stall."""
         return self._turns
 
     def flush(self) -> None:
@@ -485,9 +480,10 @@ class Engine:
             self.request_flush()
 
     def _take_readies(self) -> tuple[list[Decided], list[Decided]]:
-        """Collect the pending output (a `Ready`) of each Raft group that has had an event, and
-        queue its messages. Return all that output, and separately the part that has something to
-        write."""
+        """Take each dirty group's `Ready`, and queue its messages.
+
+        Return them all, and separately those that have something to write.
+        """
         dirty, self._dirty = self._dirty, []
         decided: list[Decided] = []
         storing: list[Decided] = []
@@ -582,8 +578,10 @@ class Engine:
             self.has_voted = len(voters_of(group.node.configuration)) > 1
 
     def _sync_now(self) -> None:
-        """Block until all records that were added to the write-ahead log so far are durable. Call
-        this before deleting data that recovery relies on."""
+        """Block until all that was added to the write-ahead log so far is durable.
+
+        Call this before deleting data that recovery relies on.
+        """
         self.wal.write_round()
         self.wal.sync_job()()
 
@@ -599,8 +597,7 @@ class Engine:
             group.app.appended(ready.entries)
 
     def _durable(self, group_commits: list[PendingGroupCommit]) -> None:
-        """Release the acks, votes and callbacks that waited for these group commits, which are now
-        durable."""
+        """Release the acks, votes and callbacks that waited for these group commits."""
         if self._failed:
             return
         before, self._scheduled = self._scheduled, True
@@ -623,8 +620,7 @@ class Engine:
         self.flush()
 
     def _durable_in_pause(self, group: Group, number: int) -> None:
-        """Handle the news that the batch of Raft output `number` is durable in the write-ahead log,
-        for a group whose log files are being truncated or replaced.
+        """Note that Ready `number` is durable, while the group's files are cut or replaced.
 
         The group's Raft core is told only once those files have that batch too, because it then
         drops the entries from memory.
@@ -639,9 +635,7 @@ class Engine:
             self._stored(group, number)
 
     def _stored(self, group: Group, number: int) -> None:
-        """Tell the group's Raft core that its batch of output (`Ready`) with this `number` is
-        durable. If the group had stopped applying entries because this batch or an earlier one
-        truncated or replaced its log files, it resumes."""
+        """Tell the core that Ready `number` is durable, and end a pause that waited for it."""
         if self._guard(group, group.node.stored, number):
             pause = group.pause
             if not pause.is_running and pause.number <= number:
@@ -688,15 +682,13 @@ class Engine:
     # --- end
 
     def stop(self) -> None:
-        """Stop making decisions and sending messages. Votes and acks that were already sent stay
-        valid, because they are durable."""
+        """Stop deciding and sending. Votes and acks already sent are durable, and stay valid."""
         self._failed = True
         self._recycler.stop()
         self.links.stop()
 
     def close(self, *, clean: bool = True) -> None:
-        """Close the write-ahead log and all groups' logs, after the loop has ended. The call
-        blocks.
+        """Close the write-ahead log and all groups' logs, after the loop has ended. It blocks.
 
         With `clean`, first make everything durable and mark the write-ahead log as cleanly shut
         down.
@@ -709,9 +701,11 @@ class Engine:
             group.log.close()
 
     def _broken(self, error: BaseException) -> None:
-        """Stop the engine and call `fail`, after a failed write or sync or an unexpected exception.
+        """Stop and call `fail`, after a failed write or sync or an unexpected exception.
+
         It is then unknown what is durable and which decisions were carried out, so nothing is
-        acknowledged or sent any more."""
+        acknowledged or sent any more.
+        """
         if self._failed:
             if error is self._failure:
                 raise error  # raised by `fail`, for the code that runs this process
@@ -729,18 +723,19 @@ class Engine:
 
     @property
     def sync_us(self) -> HistogramCounts:
-        """Return a histogram of how long the write-ahead log's syncs took, in microseconds."""
+        """The durations of the write-ahead log's syncs."""
         return self._sync.took_us.statistics()
 
     @property
     def sync_waiting_us(self) -> int:
-        """Return for how long the current sync of the write-ahead log has been running, or 0 if
-        there is none."""
+        """How long the write-ahead log's current sync has been running; 0 if there is none."""
         return self._sync.waiting_us
 
     def probe_disk(self) -> None:
-        """Force a write and a sync of the write-ahead log, so that a hanging disk is noticed even
-        on an idle node. The sync runs on the storage thread."""
+        """Force a write and a sync, so that even an idle node notices a hanging disk.
+
+        The sync runs on the storage thread.
+        """
         self._sync.distrust()
         self.after_durable(lambda: None)
         self.wal.stage_empty_round()

@@ -44,9 +44,10 @@ class SnapshotSink(Protocol):
 
 @runtime_checkable
 class BackgroundSink(SnapshotSink, Protocol):
-    """This interface stores a snapshot that a follower receives, like `SnapshotSink`, but never
-    waits for the disk on the event loop. The next sync of the group's log (its `sync_job`) also
-    covers what was written here."""
+    """A `SnapshotSink` that never waits for the disk on the event loop.
+
+    The next sync of the group's log (its `sync_job`) also covers what was written here.
+    """
 
     def install_job(self) -> Callable[[], None]:
         """Return a function, to be run on a background thread, that durably replaces the log's
@@ -144,47 +145,45 @@ class Group:
         self.app = app
         self.commit = node.commit
         self.closed = False
-        """This is true once this node's replica of the Raft group was removed or taken offline, and
-        so handles no more messages or timers."""
+        """True once the replica was removed or taken offline, and so handles no more messages or
+        timers."""
         self.dirty = False
         self.truncations = 0
         self.written_us = NEVER_US
         """The group last appended records at this time. Recently written groups get to campaign
         first."""
         self.campaigns_first = False
-        """This is true while this replica is chosen to start an election ahead of the other voters
-        (see `campaign`), and that election has not begun yet."""
+        """True from when this replica is chosen to campaign ahead of the other voters (`campaign`)
+        until that election begins."""
         self.appended = -1
-        """This is the number of the last batch of Raft output (`Ready`) whose entries were appended
-        to the group's log files early, so that the write-ahead log could point to them there
-        instead of copying them. Those entries must not be appended again."""
+        """The number of the last `Ready` whose entries were appended to the group's files early, so
+        that the write-ahead log could point to them instead of copying them. Those entries must not
+        be appended again."""
         self.backlog_bytes = 0
-        """This estimates the unsynced bytes in this Raft group's log file. A large append can skip
-        the copy in the write-ahead log only if that file is synced, and these bytes make that sync
-        more expensive; see `raftlog.engine.references`."""
+        """An estimate of the unsynced bytes in the group's log file. A large append can skip the
+        copy in the write-ahead log only if that file is synced, and these bytes make that sync more
+        expensive; see `raftlog.engine.references`."""
         self.before_write: Callable[[Sequence[Entry]], None] | None = None
-        """This hook is called with new entries before any file has them."""
+        """Called with new entries before any file has them."""
         self.checkpoint_requested = False
         self.syncs_running = 0
-        """This counts the jobs that were started to sync the group's own files, and have not
-        reported success yet."""
+        """The number of jobs that sync the group's own files, and have not reported success yet."""
         self.pause = GroupPause()
-        """This tracks whether the group's files are being truncated or replaced by a snapshot,
-        which delays its writes, its acks and the applying of entries. See
-        `raftlog.engine.pauses`."""
+        """Whether the group's files are being truncated or replaced by a snapshot, which delays its
+        writes, its acks and the applying of entries. See `raftlog.engine.pauses`."""
         self.waiters: list[tuple[int, Callable[[Outcome], None]]] = []
         self.new_reads: list[Callable[[Outcome], None]] = []
-        """These are the callbacks of the linearizable reads requested in this iteration of the
-        event loop. At its end they go to the Raft core as one read."""
+        """The callbacks of this pass's linearizable reads. At its end they go to the core as one
+        read."""
         self.reads: dict[int, list[Callable[[Outcome], None]]] = {}
-        """This holds the callbacks of the linearizable reads that wait for the Raft core's answer,
-        keyed by the id (context) under which the core got them."""
+        """The callbacks of the reads that wait for the core's answer, by the id (context) under
+        which the core got them."""
         self.listeners: list[Callable[[], None]] = []
-        """These callbacks, registered with `when_heard`, run once at the Raft group's next event,
-        such as a follower's reply, a commit or a new leader."""
+        """The callbacks of `when_heard`, which run once at the group's next event, such as a
+        follower's reply, a commit or a new leader."""
         self.sink: tuple[SnapshotMeta, SnapshotSink] | None = None
         self.offline = ""
-        """This is the reason why the replica is out of service, or empty while it is in service."""
+        """Why the replica is out of service; empty while it is in service."""
         self._mark = mark
         self._take_offline = take_offline
         self._next_context = 1

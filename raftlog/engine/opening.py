@@ -187,8 +187,11 @@ class StateMachines:
         directory: Callable[[int], str] = "group-{}".format,
         segment_bytes: int = SEGMENT_BYTES,
     ) -> None:
-        """`founders` are the initial voters of a new group. They must be the same on every node,
-        which need not be one of them. `directory(group)` is the path of the group's log."""
+        """`founders` are the initial voters of a new group.
+
+        Every node must be given the same list, even a node that is not in it. `directory(group)` is
+        the path of the group's log.
+        """
         self._fs = fs
         self._machines = machines
         self._initial_voters = founders

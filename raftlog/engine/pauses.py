@@ -22,9 +22,10 @@ from raftlog.ready import Ready
 
 
 class PauseState(Enum):
-    """This tells whether a Raft group runs normally (RUNNING), or is in one of the steps of
-    truncating its files or replacing them by a snapshot. Each value says what the group waits
-    for."""
+    """RUNNING, or a step of truncating a group's files or replacing them by a snapshot.
+
+    Each value says what the group waits for.
+    """
 
     RUNNING = "nothing: a Ready is written in its pass, and stored when its group commit is durable"
     CUTTING = "the group commit with a truncation; writes to the files queue behind it"
@@ -34,8 +35,7 @@ class PauseState(Enum):
 
 
 class PauseEvent(Enum):
-    """These events start, advance and end the truncation of a Raft group's files, or their
-    replacement by a snapshot. Each value describes its event."""
+    """What starts, advances or ends a pause. Each value describes its event."""
 
     CUT_STAGED = "a Ready truncates entries that recovery relies on"
     READ_BEGUN = "the truncation needs data that is not in memory"
@@ -99,19 +99,17 @@ class GroupPause:
         self.state = PauseState.RUNNING
         self.is_running = True
         self.queues_writes = False
-        """This is true while writes to the group's files are queued behind a truncation, which
-        waits for the write-ahead log's sync or for a read from the disk."""
+        """True while writes to the group's files queue behind a truncation, which waits for the
+        write-ahead log's sync or for a read from the disk."""
         self.number = 0
-        """This is the number of the newest batch of Raft output (`Ready`) that truncates the
-        group's log files or replaces them by a snapshot, or 0 if none is in progress. The group
-        applies no entries until that batch is reported as durable."""
+        """The number of the newest `Ready` that truncates or replaces the files, or 0 if none is in
+        progress. The group applies no entries until that one is reported as durable."""
         self.durable = 0
-        """This is the number of the newest batch of Raft output (`Ready`) that has become durable
-        in the write-ahead log while the group's log files were being truncated or replaced."""
+        """The number of the newest `Ready` that has become durable in the write-ahead log during
+        the pause."""
         self.queue: list[tuple[Ready, bool]] = []
-        """These batches of Raft output wait to be written to the group's log files. Each is paired
-        with True if it truncates the files, which it may do only once it is durable in the
-        write-ahead log."""
+        """What waits to be written to the group's files. True marks a `Ready` that truncates them,
+        which it may do only once it is durable in the write-ahead log."""
 
     def begin(self, event: PauseEvent, number: int) -> None:
         """Record that the batch of Raft output (`Ready`) with this `number` truncates the group's

@@ -24,8 +24,8 @@ class NodeStatus(NamedTuple):
     refuses_clients: bool
     """The node's disk is too full for clients' writes."""
     refuses_leaders: bool
-    """This is true if the node's disk is so full that its followers refuse entries from their
-    leaders, not only writes from clients."""
+    """True if the disk is so full that the node refuses entries from leaders, not only writes from
+    clients."""
 
 
 WELL: Final = NodeStatus(False, False, False, False)
@@ -37,21 +37,19 @@ class PeerReachability:
 
     def __init__(self, me: ReplicaId, timing: Timing) -> None:
         self.peers: dict[int, Peer] = {}
-        """This maps node ids to peers, including those that are disconnected now."""
+        """By node id, including those that are disconnected now."""
         self.offline: dict[int, str] = {}
-        """This maps each group that is out of service on this node to the reason."""
+        """The reason for each group that is out of service on this node."""
         self.version = 0
-        """This counter rises whenever a group's membership changes, or a peer's reachability,
-        offline groups or announced status. Callers can cache results for as long as it stays the
-        same."""
+        """Rises whenever a group's membership changes, or a peer's reachability, offline groups or
+        announced status. Callers can cache results for as long as it stays the same."""
         self.drains: Callable[[int], bool] = lambda node: False
-        """This hook tells whether a node is draining, which means that it must not become a
-        leader."""
+        """Tells whether a node is draining, and so must not become a leader."""
         self.heard_until_us = 0
         """Until this time, no other replica can have been elected in a group that this node leads,
         because all peers have answered its heartbeats recently. See `hears_all`."""
         self.called: set[int] = set()
-        """These groups are led here, but have sent TimeoutNow, so another replica may take over at
+        """The groups led here that have sent TimeoutNow, so that another replica may take over at
         any moment."""
         self.unheard_max = int(SILENCE_ELECTIONS * timing.election_max_us / timing.heartbeat_us)
         """A peer counts as silent once this node has sent it more than this many heartbeats without

@@ -138,8 +138,8 @@ class Reconfiguration:
         self._backoff = Backoff(PAUSE_MIN_US, PAUSE_MAX_US)
         self._timer: Timer | None = None
         self._impossible: Configuration | None = None
-        """This is the last configuration that the Raft core refused as invalid. It is remembered so
-        that the error is logged only once."""
+        """The last configuration that the core refused as invalid, kept so that the error is logged
+        only once."""
 
     def want(self, voters: Collection[ReplicaId], observers: Collection[ReplicaId] = ()) -> None:
         """Set the wanted voters, and the members without a vote."""

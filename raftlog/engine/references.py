@@ -24,8 +24,8 @@ from raftlog.types import Entry, EntryKind, Role
 from raftlog.wal.wal import WAL_SEGMENT_BYTES, Wal
 
 PARALLEL_SYNCS = threshold(8, tiny=(1, 2))
-"""This many groups' files are synced concurrently with the write-ahead log, when that log only
-points to payloads in those files instead of copying them."""
+"""How many groups' files are synced concurrently with the write-ahead log, when that only points to
+payloads in them."""
 ENTRY_BYTES_MIN = 1024
 """A payload below this size is always copied into the write-ahead log, because a record that points
 to it in the group's own file would hardly be shorter."""

@@ -76,14 +76,14 @@ class _PendingSnapshot:
     def __init__(self, writer: SnapshotWriter) -> None:
         self.writer = writer
         self.parts: Iterator[bytes] | None = None
-        """This iterator yields the pieces of the state machine's serialized state that have not
-        been added to the snapshot yet. It is None once all have been."""
+        """The pieces of the serialized state that are still to be added; None once all have
+        been."""
         self.batch: list[bytes] = []
         self.batch_bytes = self.collected_bytes = 0
         self.writing = False
         self.stalled = False
-        """This is true while the snapshot's next batch of data is full, and waits for the previous
-        batch to be written to the disk."""
+        """True while the next batch of data is full, and waits for the previous one to be
+        written."""
 
 
 class SnapshotScheduler:
@@ -109,17 +109,17 @@ class SnapshotScheduler:
         """The newest snapshot, or the last attempt to take one, was at this index."""
         self._unsaved_bytes = 0
         self._size = 0
-        """This is the size of the newest snapshot in bytes."""
+        """Of the newest snapshot, in bytes."""
         self._sent_until_us = 0
         self._pending: _PendingSnapshot | None = None
         self._written: SnapshotMeta | None = None
-        """This snapshot is durable, but the log has not been compacted up to it yet."""
+        """A snapshot that is durable, but up to which the log has not been compacted yet."""
         self._log: SegmentLog
         self._engine: Engine
         self._group: Group
         self.free_bytes_min: Callable[[], int] = lambda: 0
         self.failed = ""
-        """This is the reason why the last snapshot failed, or empty if it succeeded."""
+        """Why the last snapshot failed; empty if it succeeded."""
 
     def adopt(self, log: SegmentLog) -> None:
         """Use `log` from now on, and take its snapshot as the latest one. The state machine must

@@ -96,24 +96,23 @@ class MachineReplica(AppliedLog, Generic[R]):
         super().__init__()
         self.machine = machine
         self.on_applied: Callable[[], None] = lambda: None
-        """This is called once after each batch of applied entries, and after a snapshot has
-        replaced the state."""
+        """Called once after each batch of applied entries, and after a snapshot has replaced the
+        state."""
         self.before_proposal: Callable[[], None] = lambda: None
-        """This hook runs before each proposal, and may refuse it by raising Overloaded."""
+        """Called before each proposal, which it may refuse by raising Overloaded."""
         self.has_space: Callable[[int], bool] | None = None
-        """This hook tells whether the disk has space for a command of the given size. If not,
-        `propose` raises Overloaded."""
+        """Tells whether the disk has space for a command of the given size. If not, `propose`
+        raises Overloaded."""
         self.before_command: Callable[[bytes], None] | None = None
-        """This hook is called with each command before it is written to this node's log. Set it
-        before the replica starts."""
+        """Called with each command before it is written to this node's log. Set it before the
+        replica starts."""
         self.before_snapshot: Callable[[bytes], None] = lambda beginning: None
-        """This hook is called with the first chunk of a leader's snapshot before it is written to
-        the disk, so that the service can inspect it. It is used only for a `StepwiseMachine`: other
-        state machines load the whole snapshot before it is written."""
+        """Called with the first chunk of a leader's snapshot before it is written to the disk, so
+        that the service can inspect it. It is used only for a `StepwiseMachine`: other state
+        machines load the whole snapshot before it is written."""
         self.offline_reason = ""
         self.log: SegmentLog
-        """This is the replica's Raft log on the disk. The attribute exists only once `adopt` has
-        been called."""
+        """Exists only once `adopt` has been called."""
         self._takes_position = former_names.takes_position(machine, machine.apply)
         self._group: Group | None = None
         self._command_bytes_max = command_bytes_max
@@ -122,15 +121,14 @@ class MachineReplica(AppliedLog, Generic[R]):
         )
         self._eager_commit = eager_commit
         self._results: dict[int, R | None] = {}
-        """This maps the index of each unanswered local proposal to its result, once it is
-        applied."""
+        """By the index of each unanswered local proposal: its result, once it is applied."""
         self._engine: Engine
         self._stepper: Stepper | None = None
         if isinstance(machine, StepwiseMachine):
             self._stepper = Stepper(machine, self._snapshots, self._execute, self._reached)
         self._reported = self.state
-        """This is the latest role, term and leader according to Raft. The public attribute `state`
-        lags behind it while a new leader has not yet applied all committed entries."""
+        """The latest role, term and leader according to Raft. The public attribute `state` lags
+        behind it while a new leader has not yet applied all committed entries."""
         self._adopted = False
 
     def adopt(self, log: SegmentLog) -> None:

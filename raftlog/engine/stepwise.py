@@ -65,8 +65,7 @@ class Stepper:
         called with the last applied index, but only at moments when no entry or snapshot is half
         done."""
         self.working = 0
-        """This is the index of the entry or snapshot that the state machine has begun to apply and
-        not finished, or 0 if there is none."""
+        """The index of the entry or snapshot that the state machine is in the middle of, or 0."""
         self._machine = machine
         machine.in_steps = True
         self._snapshots = snapshots
@@ -74,7 +73,7 @@ class Stepper:
         self._on_reached = on_reached
         self._applied = self._commit = self._installed = 0
         self._entries: deque[Entry] = deque()
-        """These committed entries were read from the log, and wait to be applied."""
+        """Committed entries that were read from the log, and wait to be applied."""
         self._ahead: deque[bytes] = deque()
         self._cursor: int | None = None
         """The next chunk of the snapshot being loaded starts at this byte. It is None if nothing is

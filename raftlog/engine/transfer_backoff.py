@@ -37,7 +37,7 @@ class TransferBackoff:
         self._reactor = reactor
         self._attempts: dict[Group, _Attempt] = {}
         self._failures: dict[int, _Failure] = {}
-        """This maps each node id to its last failed transfer."""
+        """The last failed transfer to each node."""
 
     def start(self, group: Group, target: ReplicaId) -> bool:
         """Begin to transfer the group's leadership to `target`, and return False if the group

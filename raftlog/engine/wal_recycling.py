@@ -70,16 +70,15 @@ truncated or replaced."""
 
 @dataclass(slots=True)
 class _Sweep:
-    """This tracks the work that remains before some segments of the write-ahead log can be
-    recycled."""
+    """The work that remains before some segments can be recycled."""
 
     segments: deque[int]
     dirty: list[tuple[int, int]]
-    """These groups have entries in the segments to be recycled. Each is listed as (group id, index
-    up to which its own files must be synced first)."""
+    """The groups with entries in these segments, as (group id, index up to which its own files must
+    be synced first)."""
     held: list[int]
-    """These groups have records other than entries, such as votes and checkpoints, in the segments
-    to be recycled. Those records must first be written again at the end of the write-ahead log."""
+    """The groups with other records in these segments, such as votes and checkpoints. Those records
+    must first be written again at the end of the write-ahead log."""
     began_us: int
     steps: int
     begun: int = 0
@@ -111,8 +110,7 @@ class WalRecycler:
         self._active = -1
         self._rolled_us = self._tending_us = reactor.now_us()
         self._segment_us, self._sweep_us = 0, FIRST_SWEEP_US
-        """These are how long the write-ahead log's last segment took to fill, and how long the last
-        round of recycling old segments took."""
+        """How long the last segment took to fill, and how long the last sweep took."""
         self._due_us: int | None = None
         self._timer: Timer | None = None
         self._sweep: _Sweep | None = None

@@ -21,8 +21,7 @@ from raftlog.histogram import Histogram
 from raftlog.wal.wal import Wal
 
 INLINE_BYTES_MAX = 4096
-"""A group commit above this size is always synced on the storage thread, never on the event
-loop."""
+"""A larger group commit is always synced on the storage thread."""
 INLINE_BELOW_US = 500
 """If syncs take less than this on average, running one on the event loop costs less than handing it
 to a thread."""
@@ -30,18 +29,17 @@ _NUMBER = attrgetter("number")
 
 
 class PendingGroupCommit(NamedTuple):
-    """This group commit is written to the write-ahead log, but not yet known to be durable."""
+    """A group commit that is written, but not yet known to be durable."""
 
     number: int
     readies: list[tuple[Group, int]]
-    """Each pair names a Raft group and the number of its batch of output (`Ready`) that is part of
-    this group commit. Once the sync has finished, the group is told that the batch is durable."""
+    """Each group with the number of its `Ready` in this group commit, which is reported as stored
+    after the sync."""
     callbacks: list[Callable[[], None]]
 
 
 class WalSync:
-    """Syncs one write-ahead log, one sync at a time, and reports which group commits have become
-    durable."""
+    """Runs one sync at a time, and reports which group commits have become durable."""
 
     def __init__(
         self,
@@ -52,8 +50,7 @@ class WalSync:
         *,
         inline_below_us: int,
     ) -> None:
-        """Syncs may run on the event loop while their average duration is below `inline_below_us`.
-        0 forbids that."""
+        """Syncs may run on the loop while they average below `inline_below_us`; 0 forbids it."""
         self._wal = wal
         self._reactor = reactor
         self._durable = durable
@@ -67,24 +64,23 @@ class WalSync:
         self.rounds = 0
         self.inline = 0
         self.took_us = Histogram()
-        """This histogram has the durations of the write-ahead log's successful syncs. It needs no
-        lock, because only one sync runs at a time."""
+        """The durations of successful syncs. Only one runs at a time, so no lock is needed."""
 
     @property
     def waiting_us(self) -> int:
-        """Return for how long the current sync on the storage thread has been running, or 0 if
-        there is none."""
+        """How long the current sync on the storage thread has been running; 0 if there is none."""
         began_us = self._began_us
         return 0 if began_us is None else self._reactor.now_us() - began_us
 
     def distrust(self) -> None:
-        """Stop syncing the write-ahead log directly on the event loop, because the disk may be
-        slow. Syncs run on the storage thread until several have been fast again."""
+        """Keep syncs off the event loop until several have been fast again."""
         self._average_us = max(self._average_us, 2 * self._inline_below_us)
 
     def write(self, readies: list[tuple[Group, int]], callbacks: list[Callable[[], None]]) -> None:
-        """Write all pending records to the write-ahead log as one group commit. To sync it, the
-        caller must call `begin` and `finish` in the same iteration of the event loop."""
+        """Write all staged records as one group commit.
+
+        To sync it, the caller must call `begin` and `finish` in the same pass.
+        """
         is_fast = self._average_us < self._inline_below_us
         used = self._wal.part_used_bytes if is_fast else 0
         number = self._wal.write_round()
@@ -101,8 +97,7 @@ class WalSync:
         )
 
     def begin(self) -> None:
-        """Start syncing the write-ahead log on the storage thread, unless a sync is already
-        running, or `write` has chosen to sync on the event loop (see `finish`)."""
+        """Start a sync on the storage thread, unless one runs or `write` has chosen the loop."""
         if self._written and not self._syncing and not self._inline:
             # A sync confirms only what was written before it began. Later group commits collect in
             # `_written` for the next one.
@@ -111,9 +106,10 @@ class WalSync:
             self._reactor.offload(partial(self._timed, self._wal.sync_job()), self._done)
 
     def finish(self) -> None:
-        """Sync the write-ahead log on the event loop, if `write` has found the group commit small
-        and the disk fast enough for that. Call this after the pending messages are sent, because it
-        blocks."""
+        """Sync on the event loop, if `write` has chosen that.
+
+        It blocks, so send the pending messages first.
+        """
         if not self._inline:
             return
         self._inline = False

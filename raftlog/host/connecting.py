@@ -27,7 +27,7 @@ before."""
 PATIENCE_MAX = 4
 
 Found = list[tuple[Any, ...]]
-"""These are the addresses of a host, as getaddrinfo returns them."""
+"""The addresses of a host, as getaddrinfo returns them."""
 
 
 class Unresolved(OSError):
@@ -76,8 +76,7 @@ class _Name:
         self.found: Found = []
         self.problem = ""
         self.answered: trio.Event | None = None
-        """This event is set when the host's current DNS lookup finishes. It is None once the answer
-        has been used."""
+        """Set when the current DNS lookup finishes; None once the answer has been used."""
 
 
 class Connector:
@@ -89,7 +88,7 @@ class Connector:
     def __init__(self) -> None:
         self._names: dict[tuple[str, int], _Name] = {}
         self.refused: set[tuple[str, int]] = set()
-        """These hosts and ports refused the latest attempt to connect (ECONNREFUSED)."""
+        """The hosts and ports that refused the latest attempt to connect (ECONNREFUSED)."""
         self.errors: dict[tuple[str, int], str] = {}
         """The system's message for the latest failed attempt, by host and port."""
 

@@ -30,8 +30,8 @@ class Heap:
 
     def __init__(self) -> None:
         self._least: int | None = None
-        """This is the lowest overhead (resident memory minus live data) seen since free heap memory
-        was last returned to the operating system."""
+        """The lowest overhead (resident memory minus live data) since free memory was last
+        returned."""
 
     def tidy(self, data_bytes: int) -> None:
         """Trim the heap if its overhead has grown. `data_bytes` is the size of the live data.
@@ -57,8 +57,7 @@ class AfterLoad:
     def __init__(self) -> None:
         self._least = _beside(0)
         self._peak_cores = 0.0
-        """This is the highest CPU load, in cores, since free heap memory was last returned to the
-        operating system."""
+        """The highest CPU load since free memory was last returned."""
 
     def look(self, cores: float) -> None:
         """Record the average CPU load since the last call, and return free heap memory to the

@@ -55,7 +55,7 @@ HANDSHAKE_TIMEOUT_S = 3.0
 """A handshake with a peer must finish within this time. After a timeout, the next attempts get a
 multiple of it (`Patience`)."""
 ANYBODY = -1
-"""This stands for the node id when an address is dialled without knowing which node is there."""
+"""In place of the node id, when an address is dialled without knowing which node is there."""
 BREAK_GRACE_S = 2.0
 """Connections to a node may fail for this long before that is logged, since it may be
 restarting."""
@@ -106,7 +106,7 @@ class PeerTls(Protocol):
     entitle them to act as a node."""
 
     advice: str
-    """This advice is logged for the operator when a node without TLS is refused."""
+    """Logged for the operator when a node without TLS is refused."""
 
     @property
     def required(self) -> bool:
@@ -152,7 +152,7 @@ class _Met(NamedTuple):
     of its other side."""
 
     sock: socket.socket
-    """This plaintext or TLS socket is ready to be wrapped in a `Stream`."""
+    """Plaintext or TLS, and ready to be wrapped in a `Stream`."""
     theirs: Hello | _ClientHello
 
 
@@ -165,7 +165,7 @@ class _Link:
     connections: dict[int, Stream] = field(default_factory=dict)
     up: bool = False
     down: trio.Event = field(default_factory=trio.Event)
-    """This event is set when the link's connections are closed."""
+    """Set when the link's connections are closed."""
 
 
 class Mesh:
@@ -210,39 +210,36 @@ class Mesh:
         self._lines = complaints
         self._connector = Connector()
         self._patience_with_accepted = 1
-        """This multiplies the handshake timeout of incoming connections. It never falls: the
-        dialling node is not known before the handshake, so a quick peer would reset it before each
-        retry of a slow one."""
+        """The factor on the handshake timeout of incoming connections. It never falls: the dialling
+        node is not known before the handshake, so a quick peer would reset it before each retry of
+        a slow one."""
         self._links: dict[int, _Link] = {}
         self._dialling: dict[int, PeerAddress] = {}
         self._diallers: dict[int, trio.CancelScope] = {}
         self._nursery: trio.Nursery | None = None
         self._newcomers = Newcomers(HANDSHAKES_MAX)
         self.refused = 0
-        """This counts the accepted connections whose handshake failed."""
+        """The number of accepted connections whose handshake failed."""
         self._logged_reasons: dict[int, str] = {}
-        """This has the last failure logged for each dialled node, so that repeats are not
-        logged."""
+        """The last failure logged for each dialled node, so that repeats are not logged."""
         self._breaks_since: dict[int, float] = {}
-        """This maps a peer to the time since which every connection dialled to it has been closed.
-        Failures are logged only after a grace period, because the peer may be restarting."""
+        """By peer, the time since which every connection dialled to it has been closed. Failures
+        are logged only after a grace period, because the peer may be restarting."""
         self._dial_failures: dict[int, DialFailure] = {}
         self._not_refusing: set[int] = set()
         self._refuse_plain: set[int] = set()
         """A plaintext handshake with these nodes failed. If TLS is optional, the next attempt uses
         TLS."""
         self.events: PeerEvents
-        """These callbacks receive the peers' frames and connection events. Set them before
-        `run`."""
+        """Receives the peers' frames and connection events. Set it before `run`."""
         self.bootstrap: Sequence[PeerAddress] = ()
-        """These addresses of unknown nodes are dialled while no peer is connected. Set them before
+        """Addresses of unknown nodes, which are dialled while no peer is connected. Set them before
         `run`."""
         self.guests: Guests | None = None
         self.identities = Identities(self._me, lambda node: node in self.connected())
         self.initial_voters_of: dict[int, tuple[ReplicaId, ...]] = {}
-        """This maps the node id of each initial voter to the list of initial voters that it
-        reported when it was last dialled. A different list shows that it was formatted for another
-        quorum."""
+        """By node id, the initial voters that each initial voter reported when it was last dialled.
+        A different list shows that it was formatted for another quorum."""
 
     def disagreement(self) -> str | None:
         """Return a message if a voter was formatted with other initial voters, or None.

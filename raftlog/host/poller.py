@@ -60,12 +60,11 @@ class Poller:
         self._readers: dict[int, _Reader] = {}
         self._ends: list[Callable[[], None]] = []
         self.is_sharing = False
-        """This is true while the poller runs a socket's read callback. Work that is passed to
-        `after_input` meanwhile waits until the other readable sockets have been read too, so that
-        one flush serves them all."""
+        """True while the poller runs a socket's read callback. Work that is passed to `after_input`
+        meanwhile waits until the other readable sockets have been read too, so that one flush
+        serves them all."""
         self.shared_bytes = 0
-        """This counts the bytes that the read callbacks have received since the poller last flushed
-        the resulting work. The callbacks add to it."""
+        """Received since the poller last flushed the resulting work. The callbacks add to it."""
         self._direct: DirectWait | None = None
         self._task = spawn_system_task(self._run, name="poller", context=copy_context())
 

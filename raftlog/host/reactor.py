@@ -181,25 +181,24 @@ class TrioReactor:
     def __init__(self, random: Random | None = None) -> None:
         self.random: Random = random if random is not None else SystemRandom()
         self.contains_faults = True
-        """This tells a Raft engine on this event loop to survive unexpected exceptions where that
-        is safe. In simulations it is false, and all are fatal (`raftlog.boundary`)."""
+        """Tells an engine on this event loop to survive unexpected exceptions where that is safe.
+        In simulations all are fatal (`raftlog.boundary`)."""
         self._soon: list[Callable[[], None]] = []
         self._soon_wake = Wake()
         self._running_soon = False
-        """This is true while deferred callbacks run. It stays true after one fails, so that no
-        other runs."""
+        """True while deferred callbacks run. It stays true after one fails, so that no other
+        runs."""
         self._failure: BaseException | None = None
         self._in_pass = False
-        """This is true while the reactor handles a socket's input, a timer or a finished job. It
-        runs the deferred callbacks right afterwards, so `call_soon` need not wake a task for
-        them."""
+        """True while the reactor handles a socket's input, a timer or a finished job. It runs the
+        deferred callbacks right afterwards, so `call_soon` need not wake a task for them."""
         self._timers: list[tuple[int, int, TrioTimer]] = []
         self._sequence = 0
         self._timer_wake = Wake()
         self._armed_us = 0
         self._alarm: system.Alarm | None = None
-        """This timerfd wakes the event loop for the next timer, or is None if the system has none.
-        It is used because a trio timeout costs as much as handling a message."""
+        """A timerfd that wakes the event loop for the next timer, because a trio timeout costs as
+        much as handling a message. None if the system has none."""
         self._storage_threads = (_StorageThread("storage"), _StorageThread("storage-background"))
         self._readers = _Readers(self._storage_threads[1])
         self._after_input: Callable[[Callable[[], None]], None] = _at_once

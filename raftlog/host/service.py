@@ -74,11 +74,11 @@ from raftlog.wal.witness import NAME as WITNESS
 log = get_logger()
 
 WAL_SEGMENT_BYTES = 16 * 1024 * 1024
-"""This is the default size of a segment of the write-ahead log. Two are allocated at the start."""
+"""The default size of a segment of the write-ahead log. Two are allocated at the start."""
 RESERVE = 24
 """The node keeps this many spare file descriptors, in case the application uses up all others."""
 CHECK_S = 0.25
-"""This often, the node refills its spare descriptors and checks that its files still exist."""
+"""How often the node refills its spare descriptors, and checks that its files still exist."""
 _STALE_DIRECTORY_CURE = "Replace this member by one with an empty directory"
 
 R = TypeVar("R")
@@ -267,7 +267,7 @@ class RaftHost:
         applications that send their own messages to peers."""
         self._engine: Engine | None = None
         self._unstarted = ExitStack()
-        """This closes the files that recovery has opened, if the start fails before the engine
+        """Closes the files that recovery has opened, if the start fails before the engine
         exists."""
         self.mesh: Mesh | None = None
         self._failure: Exception | None = None

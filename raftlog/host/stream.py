@@ -146,20 +146,20 @@ class Stream:
         self._wake = Wake()
         self._resume = Wake()
         self.paused = False
-        """This is true between `pause` and `resume`, while nothing is read."""
+        """True between `pause` and `resume`, while nothing is read."""
         self._repeats = False
-        """This is true from a call of `pause` until the frames that were buffered by then have been
-        passed to the frame handler again. Nothing new is received meanwhile."""
+        """True from `pause` until the frames that were buffered by then have been passed to the
+        handler again. Nothing new is received meanwhile."""
         self._ahead = ahead or FullReadAhead()
         self._rest: tuple[memoryview, int, int] | None = None
         """Input that is not handled yet is kept here as (buffer, bytes in it, size of its first
         frame)."""
         self._is_at_end = False
         self.kept_bytes = 0
-        """This counts the received bytes of frames that are incomplete or not handled yet."""
+        """Of received frames that are incomplete or not handled yet."""
         self._scope = trio.CancelScope()
         self.pending_bytes = 0
-        """This counts the bytes that are queued for sending, and not yet accepted by the kernel."""
+        """Queued for sending, and not yet accepted by the kernel."""
         self._max_pending_bytes = max_pending_bytes
         self.closed = False
         self._on_sent = on_sent

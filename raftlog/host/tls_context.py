@@ -34,11 +34,11 @@ _MODERN: Final = (
     *("TLS_AES_128_GCM_SHA256", "TLS_AES_256_GCM_SHA384"),
     "TLS_CHACHA20_POLY1305_SHA256",
 )
-"""These are the cipher suites of TLS 1.3."""
+"""The cipher suites of TLS 1.3."""
 _HANDSHAKE_TURNS: Final = 3
 """The most times that either side of a TLS 1.2 or 1.3 handshake has to read."""
 _NEVER: Final = ":!aNULL:!eNULL"
-"""This suffix of a cipher list excludes the suites without authentication or encryption."""
+"""The end of a cipher list: no suites without authentication or encryption."""
 _CERTIFICATE: Final = re.compile(
     r"-----BEGIN CERTIFICATE-----.+?-----END CERTIFICATE-----", re.DOTALL
 )
@@ -50,7 +50,7 @@ class Pem:
     unset."""
 
     name: str
-    """This names the setting or argument that supplied the PEM file or text, for error messages."""
+    """The setting or argument that supplied it, for error messages."""
     location: str = ""
     text: str = field(default="", repr=False)
 
@@ -62,12 +62,10 @@ class TlsOptions:
     listener: str
     """Log lines and error messages use this name of the listener."""
     own: tuple[Pem, ...]
-    """These PEM files or texts together hold this side's private key and certificate chain. A
-    client may have none."""
+    """Together, this side's private key and certificate chain. A client may have none."""
     trusted: Pem
     read: Callable[[str], str]
-    """This function returns a file's content as PEM, or raises ValueError with a message for the
-    user."""
+    """Returns a file's content as PEM, or raises ValueError with a message for the user."""
     password: str = field(default="", repr=False)
     password_name: str = "ssl.key.password"
     versions: Sequence[str] = tuple(_VERSIONS)
@@ -79,16 +77,16 @@ class Expiry(NamedTuple):
 
     listener: str
     own: datetime | None
-    """This is the earliest expiry in the listener's own chain, or None if it has no chain."""
+    """The earliest in the listener's own chain; None if it has no chain."""
     trusted: datetime | None
-    """This is the earliest expiry among the trusted certificates, or None if none is configured."""
+    """The earliest among the trusted certificates; None if none is configured."""
 
 
 class _Material(NamedTuple):
     """The PEM texts from which a context was built. They are compared to detect changed files."""
 
     own: str
-    """This text has the private key and the certificate chain."""
+    """The private key and the certificate chain."""
     trusted: str
 
 
@@ -124,7 +122,7 @@ class TlsContext:
         self._check_peer = check_peer
         self._has_passed = not self._objection(self._material)
         self.expiry = self._expiry()
-        """This says when the certificates of the current context expire."""
+        """Of the current context's certificates."""
         self._has_warned = False
         self._check_expiry()
 

@@ -54,9 +54,9 @@ class TlsSession:
         self._tls = context.wrap_bio(self._incoming, self._outgoing, server, host)
         self._server = server
         self.handshake_bytes = 0
-        """This counts the bytes received during the handshake."""
+        """Received during the handshake."""
         self.ended = False
-        """This is true once the other side has closed its direction with a close_notify alert."""
+        """True once the other side has closed its direction with a close_notify alert."""
 
     # --- handshake
 

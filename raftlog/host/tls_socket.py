@@ -57,8 +57,8 @@ class TlsSocket(socket.socket):
         self._established = False
         self._unsent: list[Buffer] = []
         self._unsent_plain = 0
-        """This is the plaintext size of the encrypted records that the kernel has not fully
-        accepted yet."""
+        """The plaintext size of the encrypted records that the kernel has not fully accepted
+        yet."""
 
     async def shake_hands(self) -> None:
         """Complete the TLS handshake within HANDSHAKE_S. Raises PeerFault and OSError."""

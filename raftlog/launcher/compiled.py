@@ -21,8 +21,8 @@ from raftlog.launcher.run import ROOT, VARIABLE, choice
 
 FOLDER: Final = os.path.join(ROOT, "build", "compiled")
 INDEX: Final = f"index{EXTENSION_SUFFIXES[0]}.txt"
-"""This is the name of the text file that describes the shared library into which mypyc has compiled
-quorate's hot modules. It differs for each version of Python and each platform."""
+"""The name of the text file that describes mypyc's shared library. It differs for each version of
+Python and each platform."""
 GROUP: Final = "_quorate_hot"
 """mypyc compiles all modules of the hot path into one library, under this group name."""
 
@@ -36,18 +36,17 @@ class Index(NamedTuple):
     in it, and the source files it was built from."""
 
     key: str
-    """This is a hash of the Python source files from which mypyc built the compiled modules. It
-    shows whether they have changed since."""
+    """A hash of the sources from which the modules were built, which shows whether they have
+    changed since."""
     recipe: str
-    """This is a hash of how the compiled modules were built: the build scripts, the list of modules
-    and the options."""
+    """A hash of the build scripts, the list of modules and the options."""
     modules: Sequence[str]
     sources: Sequence[str]
-    """These are the paths of the source files that the mypyc build depends on: the compiled
-    modules, and the modules that they import, whose constants and types are compiled in."""
+    """The paths of the compiled modules, and of the modules that they import, whose constants and
+    types are compiled in."""
     content: str = ""
-    """This is a hash of the shared library that holds the compiled modules. It is checked before
-    loading, because a truncated library would crash the process."""
+    """A hash of the shared library. It is checked before loading, because a truncated library would
+    crash the process."""
 
     @property
     def library(self) -> str:

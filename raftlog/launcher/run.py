@@ -13,12 +13,13 @@ import sys
 
 SCRIPT = os.path.abspath(__file__)
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(SCRIPT)))
-"""This folder contains quorate's packages."""
+"""The folder that contains quorate's packages."""
 VARIABLE = "QUORATE_COMPILED"
-"""This environment variable chooses the build. 0 means plain Python, and 1 means compiled or an
+"""The environment variable that chooses the build. 0 means plain Python, and 1 means compiled or an
 error. If it is unset, a current compiled build is used where there is one."""
 _OPTION = "quorate_compiled"
-"""This `-X` option of Python overrides QUORATE_COMPILED, and hands the choice to subprocesses."""
+"""The `-X` option of Python that overrides QUORATE_COMPILED, and hands the choice to
+subprocesses."""
 
 
 def choice() -> str:

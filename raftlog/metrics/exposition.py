@@ -37,7 +37,7 @@ class MetricTable:
 
     def __init__(self, *sections: Section) -> None:
         self.names: dict[str, list[Metric]] = {}
-        """This maps a metric's name to its definition, followed by those of its aliases."""
+        """By name, each metric's definition, followed by those of its aliases."""
         metrics = [metric for section in sections for metric in section.metrics]
         for metric in sorted(metrics, key=lambda each: bool(each.alias_of)):
             self.names.setdefault(metric.alias_of or metric.name, []).append(metric)

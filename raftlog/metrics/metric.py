@@ -22,8 +22,8 @@ class Metric(NamedTuple):
     name: str
     kind: MetricKind
     labels: tuple[str, ...]
-    """These are the label names, in the order in which each time series gives its label values. A
-    label with an empty value is omitted."""
+    """The label names, in the order in which each time series gives its values. A label with an
+    empty value is omitted."""
     meaning: str
     alias_of: str = ""
     """If this metric is only another name for a metric, this has the name of that original.

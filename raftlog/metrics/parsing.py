@@ -32,7 +32,7 @@ class Family(NamedTuple):
 
     name: str
     head: str
-    """This is the text of the family's HELP and TYPE lines."""
+    """The HELP and TYPE lines."""
     lines: list[tuple[str, str, str]]
     """Each sample is kept as three strings: its name, the labels between its braces, and its
     value."""

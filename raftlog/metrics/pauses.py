@@ -25,11 +25,10 @@ class PauseStatistics(NamedTuple):
 
     all_us: HistogramCounts = HistogramCounts()
     longest_us: tuple[tuple[str, int], ...] = tuple(dict.fromkeys(WINDOWS_US, 0).items())
-    """This pairs each recent period ("5s", "1m") with the longest time for which the event loop did
-    not poll for input, among those that ended in the period."""
+    """For each recent period ("5s", "1m"), the longest pause that ended in it."""
     most_processor_us: tuple[tuple[str, int], ...] = tuple(dict.fromkeys(WINDOWS_US, 0).items())
-    """This pairs each recent period ("5s", "1m") with the most CPU time that the event loop's
-    thread used between two polls for input."""
+    """For each recent period, the most CPU time that the event loop's thread used between two polls
+    for input."""
 
 
 class _Maxima:
@@ -37,8 +36,8 @@ class _Maxima:
 
     def __init__(self) -> None:
         self._unsurpassed: deque[tuple[int, int]] = deque()
-        """These are the candidates for a sliding window's maximum, as (time, value): the values
-        that are larger than all later ones."""
+        """The candidates for the window's maximum, as (time, value): the values that are larger
+        than all later ones."""
 
     def add(self, now_us: int, value: int) -> None:
         kept = self._unsurpassed

@@ -9,7 +9,7 @@ from typing import Any, Final
 
 _MONOTONIC: Final = 1
 _ONCE: Final = Struct("16xqq")
-"""This packs a `struct itimerspec` that fires once: no interval, then seconds and nanoseconds."""
+"""A `struct itimerspec` that fires once: no interval, then seconds and nanoseconds."""
 
 
 class Alarm:

@@ -55,7 +55,7 @@ def limit_unacknowledged(sock: socket.socket, seconds: float) -> None:
 
 
 _LAST_ACK: Final = slice(56, 60)
-"""These bytes of Linux's `struct tcp_info` are the field tcpi_last_ack_recv, in milliseconds."""
+"""`tcpi_last_ack_recv` in Linux's `struct tcp_info`, in milliseconds."""
 
 
 def unacknowledged_s(sock: socket.socket) -> float:
@@ -95,8 +95,8 @@ class CloseWatch:
         has_epoll = hasattr(select, "epoll") and hasattr(select, "EPOLLRDHUP")
         self._epoll = select.epoll() if has_epoll else None
         self.descriptor = None if self._epoll is None else self._epoll.fileno()
-        """This epoll descriptor is readable when the other side has closed a watched connection. It
-        is None without epoll; call `closed` regularly then."""
+        """Readable when the other side has closed a watched connection. It is None without epoll;
+        call `closed` regularly then."""
 
     def add(self, descriptor: int) -> None:
         if self._epoll is None:

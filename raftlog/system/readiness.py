@@ -17,8 +17,7 @@ class ReadWatch:
     def __init__(self) -> None:
         self._epoll = select.epoll() if hasattr(select, "epoll") else None
         self.descriptor = None if self._epoll is None else self._epoll.fileno()
-        """This epoll descriptor is readable while any watched descriptor is. It is None without
-        epoll."""
+        """Readable while any watched descriptor is; None without epoll."""
         self.readable: Callable[[int], list[tuple[int, int]]] = (
             (lambda most: []) if self._epoll is None else partial(self._epoll.poll, 0)
         )

@@ -117,7 +117,7 @@ _WANTED: Final = struct.Struct("=BBBBI")
 _ENDS: Final = struct.Struct("!HH16s16sIQ")
 """sock_diag identifies a socket by two ports, two addresses, an interface and a cookie."""
 _INODE: Final = struct.Struct("=68xI")
-"""This picks the inode out of a sock_diag response, after the netlink header."""
+"""The inode in a sock_diag response, after the netlink header."""
 _ANY: Final = 0xFFFFFFFF
 
 

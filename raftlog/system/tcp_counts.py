@@ -10,7 +10,7 @@ from typing import Final, NamedTuple
 
 _DESCRIPTORS: Final = "/proc/self/fd"
 _TCP_INFO: Final = struct.Struct("=120xQQ")
-"""This picks `tcpi_bytes_acked` and `tcpi_bytes_received` out of Linux's `tcp_info`."""
+"""`tcpi_bytes_acked` and `tcpi_bytes_received` in Linux's `tcp_info`."""
 
 
 class TcpCounts(NamedTuple):

@@ -1,4 +1,4 @@
-"""This is the public test kit of raftlog: virtual time, network and disk, and an invariant checker.
+"""raftlog's public test kit: virtual time, network and disk, and an invariant checker.
 
 A simulation is one heap of callbacks, without threads. Everything that could differ between two
 runs (time, randomness, packet order, the effects of a power loss) comes from the seed, so that one

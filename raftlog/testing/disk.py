@@ -52,8 +52,7 @@ class Faults:
     def __init__(self) -> None:
         self.pending: dict[str, list[tuple[int, int]]] = {}
         self.raised: list[str] = []
-        """This lists the kind, such as "sync", of each call that has failed with an injected
-        error."""
+        """The kind, such as "sync", of each call that has failed with an injected error."""
 
     def add(self, kind: str, nth: int, code: int) -> None:
         """Make the `nth` call of `kind` from now on (1 is the next) fail with errno `code`."""
@@ -79,8 +78,7 @@ class VirtualFile:
     def __init__(self, disk: VirtualDisk, inode: Inode, path: str = "") -> None:
         self.path = path
         self._missed = (0, 0)
-        """This is the (length, offset) of the last read that `pread_nowait` missed in the page
-        cache."""
+        """The (length, offset) of the last read that `pread_nowait` missed in the page cache."""
         self._disk = disk
         self._inode = inode
         self._incarnation = disk.incarnation
@@ -225,10 +223,9 @@ class VirtualDisk:
         self.syncs = 0
         self.written_bytes = 0
         self.direct_bytes = 0
-        """This counts the bytes, among all that were written to the disk, that bypassed the page
-        cache as with O_DIRECT."""
+        """The written bytes that bypassed the page cache, as with O_DIRECT."""
         self.wall_ms: Callable[[], int] = int
-        """This clock gives files their modification time. By default it always returns 0."""
+        """The clock for files' modification times; by default always 0."""
         self.capacity_bytes: int | None = None
         """Writes fail with ENOSPC once the files' lengths add up to this. None means no limit."""
         self.open_files = 0
@@ -236,7 +233,7 @@ class VirtualDisk:
         """With this many files open, calls that need a descriptor fail with EMFILE. None means no
         limit."""
         self.forbidden: set[str] = set()
-        """These paths act as if their owner or mode were wrong: using them, or anything below them,
+        """Paths that act as if their owner or mode were wrong: using them, or anything below them,
         fails with EACCES. Files that are open already still work."""
         self.keeps_pages = True
         """If False, a read does not bring evicted pages back into the page cache, as under memory
@@ -251,14 +248,14 @@ class VirtualDisk:
         """Called with the path whenever a file is synced."""
         self.handles: Counter[Inode] = Counter()
         self._unlinked: set[Inode] = set()
-        """These files have been deleted, but are still open."""
+        """Files that were deleted, but are still open."""
         self.on_unlink: Callable[[str], object] = len
         self.on_last_close: Callable[[str], object] = len
         """`on_unlink` is called with the path when a file is deleted, and `on_last_close` when a
         deleted file is closed for the last time. On a real disk, the later of the two frees the
         file's space, which takes long."""
         self.on_call: Callable[[], object] | None = None
-        """This is called in every disk call in which the power could fail."""
+        """Called in every disk call in which the power could fail."""
         self.cut_at_call: int | None = None
         """The power fails, and PowerCut is raised, when the count of the disk's changes and syncs
         (`calls`) reaches this number. The test then calls `crash()`."""

@@ -45,11 +45,11 @@ class Inode:
         self.at_risk: dict[int, bytes] = {}
         self.forgotten: dict[int, bytes] = {}
         self.forgotten_size: int | None = None
-        """This is the file's size when its sync failed. A later sync makes the size durable only if
-        it was set again since, even to the same value."""
+        """The file's size when its sync failed. A later sync makes the size durable only if it was
+        set again since, even to the same value."""
         self.unreadable = False
         self.cold: set[int] = set()
-        """These pages are not in the page cache, so reading them waits for the disk."""
+        """The pages that are not in the page cache, so that reading them waits for the disk."""
 
     def copy(self) -> Inode:
         """Return a copy of the file in which all of the current content is durable."""
@@ -203,8 +203,8 @@ class DirectoryChange:
     ) -> None:
         self.names = names
         self.kept: bool | None = None
-        """This says whether the change survives a crash; None means undecided. Both halves of a
-        rename between directories get the same value."""
+        """Whether the change survives a crash; None if undecided. Both halves of a rename between
+        directories get the same value."""
         self.counterpart = counterpart
         if counterpart is not None:
             counterpart.counterpart = self

@@ -48,10 +48,9 @@ class NetworkStatistics(NamedTuple):
     sent: int
     delivered: int
     lost: int
-    """This counts the packets that were dropped at random, by `LinkQuality.loss`."""
+    """Packets dropped at random, by `LinkQuality.loss`."""
     cut: int
-    """This counts the packets that were dropped because the link was cut or no process was
-    attached."""
+    """Packets dropped because the link was cut or no process was attached."""
     duplicated: int
 
 

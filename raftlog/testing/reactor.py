@@ -39,7 +39,7 @@ class VirtualReactor:
         self.seed = seed
         self.random = Random(f"reactor/{seed}")
         self.events = 0
-        """This counts the callbacks that have run so far."""
+        """The number of callbacks that have run."""
         self._heap: list[tuple[int, int, Callback]] = []
         self._now = 0
         self._sequence = 0
@@ -200,28 +200,24 @@ class VirtualProcess:
         self.random = random
         self.alive = True
         self.latency = latency
-        """This draws the duration of a storage job in microseconds, from (random, background).
-        Tests may replace it."""
+        """Draws the microseconds of a storage job, from (random, background). Tests may replace
+        it."""
         self.read_latency: Callable[[Random], int] = steady_reads
-        """This draws how many microseconds a simulated background disk read (`offload_read`) takes.
-        Tests may replace it."""
+        """Draws the microseconds of a background read (`offload_read`). Tests may replace it."""
         self.in_job = False
-        """This is true while the simulated process runs a blocking job that production would run on
-        a disk thread, and not on the event loop."""
+        """True during a blocking job that production would run in a disk thread."""
         self._reactor = reactor
         self._offset_us = clock_offset_us
         self._drift_ppm = drift_ppm
         self.wall_skew_ms = wall_skew_ms
-        """This process's wall clock is this many milliseconds ahead of the simulation's true
-        time."""
+        """How far this process's wall clock is ahead of the simulation's true time."""
         self._paused_until = self._blocked_until = 0
         self._busy_until = [0, 0]
         self._hung: list[Callback] | None = None
-        """These disk jobs are held back while the simulated disk hangs. None means that the disk
-        does not hang."""
+        """The jobs that are held back while the disk hangs; None if it does not hang."""
 
     def now_us(self) -> int:
-        """This process's monotonic clock, microseconds."""
+        """Return the process's monotonic clock, with its own drift and offset."""
         now = self._reactor._now
         if now < self._blocked_until:
             now = self._blocked_until
@@ -241,7 +237,7 @@ class VirtualProcess:
         self._offset_us += before - self.now_us()
 
     def wall_ms(self) -> int:
-        """This process's wall clock, milliseconds since 1970 UTC."""
+        """Return the process's wall clock, in milliseconds since 1970 UTC."""
         return self._reactor.wall_ms() + self.wall_skew_ms
 
     def call_at(self, when_us: int, callback: Callback) -> VirtualTimer:

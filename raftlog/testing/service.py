@@ -121,7 +121,7 @@ class VirtualNode:
         """The disk error that stopped the node. A real process ends then, so `crash` it."""
         self._starts = 0
         self._open: list[Asked] = []
-        """These requests may still be unanswered, and get the outcome UNKNOWN if the process
+        """Requests that may still be unanswered, and get the outcome UNKNOWN if the process
         crashes."""
         self._arrivals: dict[tuple[int, bool], int] = {}
 

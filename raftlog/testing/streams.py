@@ -39,12 +39,12 @@ class Stream(Generic[Item]):
 
     def __init__(self, network: StreamNetwork[Item], process: VirtualProcess, address: Address):
         self.address = address
-        """This is the address of this end of the connection, not of its peer."""
+        """Of this end of the connection, not of its peer."""
         self.process = process
         self.on_item: Callable[[Item], None] = lambda item: None
         self.on_closed: Callable[[StreamReset | None], None] = lambda error: None
-        """This is called once when the connection closes: with None if the peer closed it normally,
-        and otherwise with the error."""
+        """Called once when the connection closes: with None if the peer closed it normally, and
+        otherwise with the error."""
         self.is_open = True
         self.peer: Stream[Item]
         self.link: Link

@@ -29,8 +29,7 @@ class Threshold(NamedTuple):
     name: str
     tiny: tuple[int, ...]
     importers: tuple[str, ...]
-    """These modules import the constant by name, so a test that overrides its value must patch them
-    too."""
+    """The modules that import the constant by name, which an override must patch too."""
 
     def __str__(self) -> str:
         return f"{self.module}.{self.name}"

@@ -12,7 +12,7 @@ from raftlog.types import Buffer
 from raftlog.wal.state import WalSegment
 
 OPEN_SEGMENTS = threshold(4, tiny=(1,))
-"""This many of the newest WAL segments stay open, and so does any that is not yet durable."""
+"""How many of the newest segments stay open. So does any that is not yet durable."""
 
 
 class ClosedFile:

@@ -45,7 +45,7 @@ PAYLOAD_BYTES_MAX: Final = 2**31 - 1
 SEGMENT_MAGIC: Final = b"QRWALPRT"
 GROUP_COMMIT_MAGIC: Final = b"QRND"
 FLAG_CLEAN: Final = 1
-"""This flag marks the empty group commit that a clean shutdown writes last."""
+"""Marks the empty group commit that a clean shutdown writes last."""
 _FLAGS_KNOWN: Final = FLAG_CLEAN
 
 _SEGMENT: Final = Struct("<8sI4xQQQQQQQQ")
@@ -58,9 +58,8 @@ _U64: Final = 2**64 - 1
 _REFERENCE: Final = Struct("<QII")
 _PREFIX: Final = Struct("<4sIQ")
 ROW: Final = Struct("<BBHIQQQQQ")
-"""This packs the fixed-size header of one WAL record: record kind, Raft entry kind, flags, payload
-size, Raft group, and the numbers `index`, `term`, `base` and `extra`, whose meaning depends on the
-record kind."""
+"""The fixed-size header of a record: record kind, Raft entry kind, flags, payload size, group, and
+the numbers `index`, `term`, `base` and `extra`, whose meaning depends on the record kind."""
 
 
 class RecordKind(IntEnum):
@@ -68,13 +67,11 @@ class RecordKind(IntEnum):
     `extra`, which each kind uses in its own way."""
 
     ENTRY = 1
-    """This kind of WAL record holds a Raft entry with its index, term and payload. The header's
-    `base` is the first log offset that the entry occupies, and `extra` is how many offsets it
-    occupies."""
+    """A Raft entry with its index, term and payload. `base` is its first offset, and `extra` its
+    number of offsets."""
     HARD_STATE = 2
-    """This kind of WAL record holds a replica's Raft term, in the header's `term`, and its vote. If
-    it has voted, `base` is 1, `index` is the candidate's node id, and the payload is the
-    candidate's directory id."""
+    """A replica's term, in `term`, and its vote. If it has voted, `base` is 1, `index` is the
+    candidate's node id, and the payload is the candidate's directory id."""
     TRUNCATE = 3
     """A truncation removes the group's entries from `index` on."""
     CHECKPOINT = 4
@@ -86,9 +83,9 @@ class RecordKind(IntEnum):
     group."""
     DROP = 6
     RESET = 7
-    """This kind of WAL record says that a snapshot has replaced a Raft group's log. The header's
-    `index`, `term` and `base` are the snapshot's index, term and end offset, and the payload is its
-    encoded membership configuration."""
+    """A snapshot has replaced the group's log. The header's `index`, `term` and `base` are the
+    snapshot's index, term and end offset, and the payload is its encoded membership
+    configuration."""
     OFFLINE = 8
     """The replica goes offline. `term` has the `OfflineCause`, and the payload has the reason as
     text. With FLAG_HAS_END, `index` is the replica's last index."""
@@ -101,12 +98,11 @@ class RecordKind(IntEnum):
 
 
 FLAG_HAS_CHECKPOINT: Final = 1
-"""This flag is set on a CHECKPOINT record whose position and payload are valid. Without it, the
-record only gives the index up to which the group's own files are durable."""
+"""On a CHECKPOINT record: its position and payload are valid. Without it, the record only gives the
+index up to which the group's own files are durable."""
 FLAG_HAS_END: Final = 1
-"""This flag is set on a WAL record that takes a replica offline, if the record's `index` field is
-the replica's last index. Earlier releases ignore the flag, and drop it when they copy the record to
-a newer segment."""
+"""On an OFFLINE record: its `index` is the replica's last index. Earlier releases ignore the flag,
+and drop it when they copy the record to a newer segment."""
 FLAG_TORN: Final = 1
 """Recovery sets this flag on a REFERENCE record (a pointer into another file) whose payload is
 missing and may never have been synced."""
@@ -143,8 +139,8 @@ class WalSegmentHeader(NamedTuple):
     """Segments are ordered by this number. It is 0 for a spare, a file that is not in use yet."""
     epoch: int
     previous: int
-    """This is the previous segment's epoch, the random number that salts its checksums. A mismatch
-    reveals a missing segment in between."""
+    """The previous segment's epoch, the random number that salts its checksums. A mismatch reveals
+    a missing segment in between."""
     first_round: int
     durable: int
     """Group commits up to this number were known to be durable when the header was written."""
@@ -155,9 +151,9 @@ class WalSegmentHeader(NamedTuple):
     """If recovery wrote this segment as a copy of the log's end, it replaces the segments from this
     sequence number on. Any other segment has its own sequence number here."""
     size: int = 0
-    """This many bytes of the segment's file were durable before the header was written, so a
-    shorter file has been truncated. It is 0 if unknown: the file was not preallocated, or its
-    header has format version 1, which lacks this field."""
+    """How much of the file was durable before the header was written, so a shorter file has been
+    truncated. It is 0 if unknown: the file was not preallocated, or its header has format version
+    1, which lacks this field."""
 
 
 class GroupCommitHeader(NamedTuple):

@@ -45,8 +45,8 @@ _UNFINISHED: Final = "unfinished"
 
 _Record = tuple[ScannedRow, bytes]
 _Wanted = dict[int, tuple[str, range]]
-"""This maps each offline Raft group whose entries are to be copied out of a WAL segment to (the
-name prefix of the files that receive them, the indexes to copy)."""
+"""By offline group: the name prefix of the files that receive its entries, and the indexes to copy
+out of a segment."""
 
 
 class _File(NamedTuple):
@@ -63,12 +63,11 @@ class WalTail(NamedTuple):
     holds beyond the point up to which the group's own log files were synced (its checkpoint)."""
 
     entries: list[Entry]
-    """These are an offline Raft group's entries beyond the synced part of its own log files, with
-    consecutive indexes. An entry whose payload could not be found is empty here, and is listed in
-    `lost`."""
+    """The entries beyond the synced part of the group's own files, with consecutive indexes. An
+    entry whose payload could not be found is empty here, and is listed in `lost`."""
     lost: dict[int, str]
-    """This maps an entry's index to an error message if the WAL only pointed to its payload in
-    another file, and the payload is missing there."""
+    """By index, an error message for each payload that the WAL only pointed to, and that is missing
+    in the other file."""
     last_index: int | None
     """The group's log ended at this index. It is None if an earlier release did not record the
     end."""
@@ -90,14 +89,14 @@ class KeptEntries:
         self._directory = directory
         self._folder = f"{directory}/{FOLDER}"
         self._listed: dict[str, list[str]] | None = None
-        """This caches the names of the files with saved entries, by name prefix, because thousands
-        of Raft groups may look them up."""
+        """The names of the files with saved entries, by prefix; cached because thousands of groups
+        may look them up."""
         self._unsaved: list[tuple[WalSegment, dict[int, list[ScannedRow]]]] | None = None
-        """This caches, by WAL segment and Raft group, the records of offline groups that are not
-        yet copied to files outside the WAL. `preview` fills it."""
+        """The records of offline groups that are not yet copied out of the WAL, by segment and
+        group. `preview` fills it."""
         self.is_saved = False
-        """This is true if the WAL entries of all offline Raft groups have been copied to separate
-        files. `tail` sets it, and it is cleared when another group goes offline."""
+        """True if the entries of all offline groups have been copied to separate files. `tail` sets
+        it, and it is cleared when another group goes offline."""
 
     def forget_listing(self) -> None:
         """Drop the cached list of the files with saved entries. Call this when another Raft group

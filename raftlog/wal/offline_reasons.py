@@ -22,8 +22,8 @@ _FORMER_TEXTS: Final = {
         for code in (errno.EACCES, errno.EPERM, errno.EROFS, errno.ENOENT)
     },
 }
-"""This maps fragments of error messages to the cause for which a replica went offline. Releases up
-to feature level 8 record only the message, and no cause."""
+"""Causes by fragments of their messages. Releases up to feature level 8 record only the message,
+and no cause."""
 
 
 def offline_reason(code: int, text: str) -> OfflineReason:

@@ -21,8 +21,8 @@ from raftlog.wal.scan import GroupCommit, ScannedRow
 from raftlog.wal.state import GroupFact, WalGroupState, WalSegment
 
 Cuts = list[tuple[int, int]]
-"""This lists a Raft group's truncations, each as (position of its record among all WAL records,
-first index removed). Both numbers rise along the list."""
+"""A group's truncations, each as (position of its record among all WAL records, first index
+removed). Both numbers rise along the list."""
 
 
 class ScannedGroup:
@@ -38,11 +38,11 @@ class ScannedGroup:
         self.run_start = 0
         """The WAL has the group's entries without a gap from this index to `state.last`."""
         self.lowest_cut = 0
-        """This is the lowest index at which the Raft group's log was truncated since its own log
-        files were last recorded as synced, or 0 if there was no truncation."""
+        """The lowest index at which the log was truncated since the group's own files were last
+        recorded as synced; 0 if it was not."""
         self.references: list[tuple[int, int, int]] = []
-        """This lists the group's REFERENCE records (pointers to payloads in other files) that are
-        not truncated, as (entry index, group commit, position in the WAL file)."""
+        """The REFERENCE records that are not truncated, as (entry index, group commit, position in
+        the WAL file)."""
 
 
 class ScannedGroups:
@@ -55,9 +55,9 @@ class ScannedGroups:
         self.ordinal = 0
         self.control_records: dict[int, bytes] = {}
         self.missing: dict[int, dict[int, bytes | None]] = {}
-        """This has the WAL records that point to a payload in another file where it was not found,
-        by Raft group and index. The value is the encoded pointer, or None if the payload never
-        reached the disk, so that the entry was never acknowledged."""
+        """The references whose payload was not found, by group and index. The value is the encoded
+        pointer, or None if the payload never reached the disk, so that the entry was never
+        acknowledged."""
 
     def apply(self, segment: WalSegment, found: GroupCommit) -> None:
         """Apply the records of a group commit."""

@@ -60,19 +60,18 @@ class WalListing:
     """The files in the WAL's directory, classified by their headers."""
 
     found: list[Found] = field(default_factory=list)
-    """These are the WAL's segments in log order, except those that an earlier recovery has replaced
-    by a synced copy."""
+    """The segments in log order, except those that an earlier recovery has replaced by a synced
+    copy."""
     spares: list[tuple[str, int]] = field(default_factory=list)
     """Each spare (a preallocated, unused file) is listed with the size that its header states."""
     void: list[str] = field(default_factory=list)
-    """These files in the WAL's directory are not part of the log: they never became a segment, or
-    an earlier recovery has copied their content to a new segment that replaces them."""
+    """Files that are not part of the log: they never became a segment, or an earlier recovery has
+    replaced them by a copy."""
     next_number: int = 1
     next_sequence: int = 1
     unfinished: list[str] = field(default_factory=list)
-    """These WAL files have no header, and can be removed at once. The other unused files (`void`)
-    are segments that a recovery has copied to a new file, and are needed until that file is
-    durable."""
+    """Files without a header, which can be removed at once. The other unused files (`void`) are
+    segments that a recovery has copied to a new file, and are needed until that file is durable."""
 
 
 @dataclass(slots=True)
@@ -80,7 +79,7 @@ class WalScan:
     """The result of verifying all group commits of a write-ahead log."""
 
     segments: list[WalSegment] = field(default_factory=list)
-    """These are the segments that have at least one valid group commit, in log order."""
+    """Those with at least one valid group commit, in log order."""
     useless: list[WalSegment] = field(default_factory=list)
     """Recovery can discard these WAL segments: they lie after the end of the log, or before the
     first group commit that is still needed."""
@@ -90,7 +89,7 @@ class WalScan:
     """Group commits up to this number were durable, according to the header of a valid later
     one."""
     cut: str = ""
-    """This names the file and byte at which the scan stopped, for log lines and error messages."""
+    """The file and byte at which the scan stopped, for log lines and error messages."""
 
     @property
     def clean(self) -> bool:

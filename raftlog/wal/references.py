@@ -70,12 +70,10 @@ class ReferencedFiles:
 
     def __init__(self) -> None:
         self.staged_bytes = 0
-        """This counts the payload bytes in other files to which the queued, still unwritten WAL
-        records point."""
+        """The payload bytes in other files to which the staged, still unwritten records point."""
         self.written_bytes = 0
         self.groups: set[int] = set()
-        """These Raft groups have WAL records that point into their own log files, and no sync of
-        those files was scheduled yet."""
+        """The groups whose own files are referred to, and have no sync scheduled yet."""
         self.damaged: list[tuple[int, str]] = []
         """Storage threads append (Raft group, reason) here when they cannot sync a group's log file
         to which WAL records point."""

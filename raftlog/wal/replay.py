@@ -31,13 +31,12 @@ class RecoveredGroup(NamedTuple):
 
     hard_state: HardState
     checkpoint: Checkpoint | None
-    """This is the group's newest checkpoint (a position up to which its own log files were synced).
-    It is None if there was none since the group was created or a snapshot replaced its log."""
+    """The newest checkpoint; None if there was none since the group was created or a snapshot
+    replaced its log."""
     creation: bytes
-    """These are the bytes with which the application described the group in `Wal.stage_create`."""
+    """The application's description of the group, from `Wal.stage_create`."""
     lowest_truncation: int
-    """This is the lowest index at which the Raft group's log was truncated since its own log files
-    were last recorded as synced (`checkpoint`), or 0 if there was no truncation."""
+    """The lowest index at which the log was truncated since `checkpoint`; 0 if it was not."""
     trusted: int
     """Recovery reads the Raft group's entries up to this index from the group's own log files, and
     later ones from the WAL.
@@ -53,15 +52,14 @@ class RecoveredGroup(NamedTuple):
     """The Raft group's log ends at this index once the WAL's entries are replayed into it, unless
     the group's own files have a newer snapshot."""
     offline: str
-    """This says why this node's replica of the group is offline, and is "" if it is in service. An
-    offline group's entries are not replayed, because they may have been moved out of the WAL;
-    `Wal.tail` returns them."""
+    """Why the replica is offline, or "" if it is in service. An offline group's entries are not
+    replayed, because they may have been moved out of the WAL; `Wal.tail` returns them."""
     has_end: bool = True
-    """This is false if an earlier release took the group offline without recording where its log
-    ended. `last_index` is then only the checkpoint's index."""
+    """False if an earlier release took the group offline without recording where its log ended.
+    `last_index` is then only the checkpoint's index."""
     is_marked_with_end: bool = False
-    """This is true if the WAL record that took the group's replica offline includes the replica's
-    last log index. Such records from earlier releases lack it."""
+    """True if the OFFLINE record includes the replica's last index. Such records from earlier
+    releases lack it."""
 
 
 @dataclass(slots=True)
@@ -75,9 +73,9 @@ class _Cursor:
     ordinals: list[int]
     next_index: int
     matched: bool
-    """This is true once the WAL's entries are known to continue the group's own log files. If those
-    end with a snapshot that the WAL has not recorded, it is false until the WAL shows an entry with
-    the snapshot's index and term. No entry is delivered until then."""
+    """True once the WAL's entries are known to continue the group's own files. If those end with a
+    snapshot that the WAL has not recorded, it is false until the WAL shows an entry with the
+    snapshot's index and term. No entry is delivered until then."""
     missing: int | None = None
     """Recovery stopped replaying the Raft group's WAL entries at this index, because the entry's
     payload is missing. It is None otherwise."""
@@ -102,17 +100,16 @@ class Recovered:
     ) -> None:
         self.groups = groups
         self.clean = clean
-        """This is true if the WAL was closed by a clean shutdown. The Raft groups' own log files
-        are opened in the same way after a crash."""
+        """True if the WAL was closed by a clean shutdown. The Raft groups' own log files are opened
+        in the same way after a crash."""
         self.cut = cut
-        """This tells the operator at which file and byte the WAL ended. It is "" for a new log."""
+        """The file and byte at which the WAL ended, for the operator; "" for a new log."""
         self.last_round = last_round
         scanned = former_names.scanned_groups(scanned_groups, books)
         self._missing = scanned.missing
         self.incomplete = set(scanned.missing)
-        """These Raft groups have WAL records that point to a payload in another file, where it was
-        not found. `replay` truncates such a group's log if the entry was never acknowledged, and
-        otherwise reports the group as lost."""
+        """The groups with references to payloads that were not found. `replay` truncates such a
+        group's log if the entry was never acknowledged, and otherwise reports the group as lost."""
         self.truncate: Callable[[int, int], None]
         """`replay` calls this with (group, index) to truncate a log at an unacknowledged entry
         whose payload never reached the disk. `Wal.open` sets it to `Wal.stage_truncate`."""

@@ -44,8 +44,7 @@ class Spares:
         self._busy = False
         self.next_number = 1
         self.failed = ""
-        """This has the error of the last allocation if that ran out of disk space, and is ""
-        otherwise."""
+        """The error of the last allocation if that ran out of disk space; otherwise ""."""
 
     def __len__(self) -> int:
         return len(self._ready)

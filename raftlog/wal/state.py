@@ -12,8 +12,8 @@ from raftlog.types import HardState
 from raftlog.wal.format import SEGMENT_HEADER_BYTES, salt_of
 
 NOT_RECORDED: Final = 2**64
-"""This placeholder is used instead of a group commit number for a record that was never written. It
-is larger than every real number."""
+"""In place of a group commit's number, for a record that was never written. It is larger than every
+real number."""
 PAGE_BYTES: Final = 4096
 _ZEROS: Final = memoryview(bytes(PAGE_BYTES))
 
@@ -29,9 +29,8 @@ class GroupFact(IntEnum):
     CHECKPOINT = 2
     """The group's checkpoint record says up to which index its own log files are durable."""
     OFFLINE = 3
-    """This stands for the WAL record that marks a Raft group's replica as offline. Once it is
-    durable, the group's entries no longer prevent the recycling of WAL segments, because they are
-    saved to separate files."""
+    """The record that marks a replica as offline. Once it is durable, the group's entries no longer
+    prevent the recycling of WAL segments, because they are saved to separate files."""
 
 
 class WalSegment:
@@ -65,21 +64,20 @@ class WalSegment:
         self.last_round = first_round - 1
         self.end = SEGMENT_HEADER_BYTES
         self.referenced_bytes = 0
-        """This counts the payload bytes that the segment's records point to in other files. They
-        count towards the segment's size limit, because recovery has to replay them."""
+        """The payload bytes in other files that the segment's records point to. They count towards
+        the segment's size limit, because recovery has to replay them."""
         self.capacity = 0
-        """This many bytes of the segment's file are allocated on disk. A preallocated file starts
-        with its full size, which is durable and stated in the header. Any other starts with 0 and
-        grows."""
+        """The bytes that are allocated on disk. A preallocated file starts with its full size,
+        which is durable and stated in the header. Any other starts with 0 and grows."""
         self.directory_synced = True
         self.claimed = False
-        """This is true once this process has durably noted a group commit of this segment in the
-        `witness` file, which lets recovery notice if the segment is lost."""
+        """True once this process has durably noted a group commit of this segment in the `witness`
+        file, which lets recovery notice if the segment is lost."""
         self.entries: dict[int, int] = {}
-        """This maps each group to its last index in this segment that is not truncated."""
+        """Each group's last index in this segment that is not truncated."""
         self.kept: set[int] = set()
-        """These Raft groups, whose replicas are offline, have had their entries copied from this
-        WAL segment to separate files. The threads that do the copying add them."""
+        """The offline groups whose entries have been copied from this segment to separate files.
+        The threads that do the copying add them."""
 
     @property
     def weight(self) -> int:
@@ -128,15 +126,14 @@ class WalGroupState:
         self.creation = creation
         self.hard_state: HardState | None = None
         self.offline = ""
-        """This says why this node's replica of the Raft group is offline, and is "" while it is in
-        service."""
+        """Why the replica is offline, or "" while it is in service."""
         self.has_end = True
-        """This is false if the Raft group's last log index is unknown: an earlier release took its
-        replica offline, and then recycled the WAL records that showed where its log ended."""
+        """False if the last index is unknown: an earlier release took the replica offline, and then
+        recycled the records that showed where its log ended."""
         self.is_marked_with_end = False
         self.cut_stamp = 0
-        """This records when the Raft group's log was last truncated or replaced by a snapshot, as a
-        value of a counter that the WAL raises at each such event in any group.
+        """When the log was last truncated or replaced by a snapshot, as the value of a counter that
+        the WAL raises at each such event in any group.
 
         The WAL ignores a checkpoint (a statement of how far the group's own files are synced) that
         was begun at a lower count, because the entries that it covers may have been removed since.
@@ -179,8 +176,8 @@ class PendingChange:
     def __init__(self, state: WalGroupState, fact: GroupFact | None, value: int) -> None:
         self.state = state
         self.fact = fact
-        """This is the kind of record that was staged, or None for a truncation. `value` is then the
-        first index removed, or DROPPED if the whole group was removed."""
+        """The kind of record that was staged, or None for a truncation. `value` is then the first
+        index removed, or DROPPED if the whole group was removed."""
         self.value = value
         self.round = 0
 
@@ -202,16 +199,15 @@ class RetirablePart(NamedTuple):
     """A WAL segment that is complete and durable, with the work to do before it can be recycled."""
 
     sequence: int
-    """This is the WAL segment's sequence number, by which `Wal.carry_forward` and `Wal.recycle`
-    identify it."""
+    """The number by which `Wal.carry_forward` and `Wal.recycle` identify the segment."""
     bytes: int
     dirty: tuple[int, ...]
-    """These Raft groups have entries in this WAL segment that are not yet recorded as durable in
-    their own log files. Before recycling the segment, sync those files, and record that with
+    """The groups with entries in this segment that are not yet recorded as durable in their own
+    files. Before recycling the segment, sync those files, and record that with
     `Wal.stage_checkpoint`."""
     held: tuple[int, ...]
-    """These groups have their creation, hard state or checkpoint only in this segment or an older
-    one. `Wal.carry_forward` writes those records again."""
+    """The groups whose creation, hard state or checkpoint is only in this segment or an older one.
+    `Wal.carry_forward` writes those records again."""
 
 
 class WalStatistics(NamedTuple):
@@ -223,27 +219,23 @@ class WalStatistics(NamedTuple):
     last_round: int
     durable_round: int
     unsynced_bytes: int
-    """This counts the bytes that are written to the WAL but not yet durable, including the payloads
-    in other files that those records point to."""
+    """Written but not yet durable, including the payloads in other files that those records point
+    to."""
     staged_bytes: int
     parts: int
-    """This is the number of live WAL segments."""
+    """The number of live segments."""
     part_bytes_used: int
-    """This is the total of the bytes written to all live segments."""
+    """Written to all live segments."""
     spares: int
     rolls: int
     rolls_without_spare: int
     room_bytes: int
-    """This many bytes can be written without allocating disk space."""
+    """What can be written without allocating disk space."""
     spare_failed: str
-    """This has the error if the last preallocation of a WAL file failed because the disk is full,
-    and is "" otherwise."""
+    """The error of the last preallocation if the disk was full; otherwise ""."""
     referenced_bytes: int = 0
-    """This counts the payload bytes that were written only to the groups' files, and not to the
-    WAL."""
+    """Payload bytes that were written only to the groups' files, and not to the WAL."""
     files: int = 0
-    """This counts the WAL's files: segments in use, old segments that await reuse or removal, and
-    preallocated files."""
+    """Segments in use, old segments that await reuse or removal, and preallocated files."""
     file_bytes: int = 0
-    """This is the disk space of all WAL files: segments in use, old segments that await reuse or
-    removal, and preallocated files."""
+    """The disk space of all those files."""

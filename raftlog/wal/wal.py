@@ -120,7 +120,7 @@ class Wal:
         self._contents = SegmentContents(opening.segments, groups, opening.low)
         self._cuts_staged = 0
         self._open: dict[int, WalGroupState] = dict(groups)
-        """These Raft groups accept new records. A deleted group leaves this dict at once, but stays
+        """The groups that accept new records. A deleted group leaves this dict at once, but stays
         in `_contents` until its DROP record is durable."""
         self._rows: list[bytes] = []
         self._payloads: list[Buffer] = []
@@ -128,34 +128,34 @@ class Wal:
         self._staged_last: dict[int, int] = {}
         self._changes: list[PendingChange] = []
         self.control_records = opening.scanned_groups.control_records
-        """This has the small values that the WAL stores for the node as a whole
-        (`set_control_record`), by key. Callers must not change the dict."""
+        """Small values of the node as a whole (`set_control_record`), by key. Callers must not
+        change the dict."""
         self._due_controls: set[int] = set()
         self.references = ReferencedFiles()
         self.kept = KeptEntries(fs, directory)
         self._run_all = run_all
-        """This function runs the syncs of the WAL and of the files that its records point to, in
-        parallel where threads are available."""
+        """Runs the syncs of the WAL and of the files that its records point to, in parallel where
+        threads are available."""
         self._fs = fs
         self._directory = directory
         self._spares = spares
         self._witness = opening.witness
         self._segment_bytes = part_bytes
         self.max_bytes = MAX_BYTES
-        """This is the configured limit on the total size of the WAL's files. The effective limit,
+        """The configured limit on the total size of the WAL's files. The effective limit,
         `bound_bytes`, is higher if this one allows too few segments."""
         self._random = random
         self._failed: Exception | None = None
         self._sealed = True
-        """This is true if the next group commit starts a new segment. A segment of an earlier
-        process is never appended to."""
+        """True if the next group commit starts a new segment. A segment of an earlier process is
+        never appended to."""
         self._next_sequence = opening.next_sequence
         self._previous_epoch = opening.segments[-1].epoch if opening.segments else 0
-        """This is the epoch (the random checksum salt) of the newest segment, even if that was
-        recycled. The next segment's header repeats it, which chains the segments together."""
+        """The epoch (the random checksum salt) of the newest segment, even if that was recycled.
+        The next segment's header repeats it, which chains the segments together."""
         self._owed = False
-        """This is true if a group commit must be written even though nothing is staged, for example
-        to record that a segment was recycled."""
+        """True if a group commit must be written even though nothing is staged, for example to
+        record that a segment was recycled."""
         self._last_round = self._durable = opening.last_round
         self.first_round = opening.last_round
         """The log ended with this group commit number when it was opened. This process writes the

@@ -56,8 +56,8 @@ class Witness:
         self._fs = fs
         self._marker = directory + MARKER_SUFFIX
         self.used = fs.exists(self._marker)
-        """This is true if the WAL has ever held a durable group commit, as shown by a marker file
-        next to its directory."""
+        """True if the WAL has ever held a durable group commit, as a marker file next to its
+        directory shows."""
         self._file = fs.open(self.path, create=True)
         content = self._file.pread(SLOTS * SLOT_BYTES, 0)
         claims = _claims(self.path, content)

@@ -25,8 +25,8 @@ _KEYWORDS: Final = {
     "0.9.2342.19200300.100.1.1": "UID",
     "0.9.2342.19200300.100.1.25": "DC",
 }
-"""This maps the object identifiers of a certificate subject's common attributes to their names,
-such as CN. Other attributes are formatted as their object identifier and their encoding in hex."""
+"""The names of a subject's common attributes, by object identifier. Other attributes are formatted
+as their object identifier and their encoding in hex."""
 _ENCODINGS: Final = {
     0x0C: "utf-8",
     0x13: "ascii",
@@ -35,20 +35,20 @@ _ENCODINGS: Final = {
     0x1B: "ascii",
     0x1E: "utf-16-be",
 }
-"""This maps each ASN.1 string type that Java formats as text in a certificate's subject to its
-encoding. Java 17 decodes all of them as UTF-8, which garbles the types 0x14 and 0x1E."""
+"""The encoding of each ASN.1 string type that Java formats as text in a subject. Java 17 decodes
+all of them as UTF-8, which garbles the types 0x14 and 0x1E."""
 _SPECIAL: Final = re.compile(r'([,=+<>#;"\\])')
 _SPACES: Final = re.compile(r"^[ \r]+|[ \r]+\Z")
 _CONTEXT_0, _UTC_TIME = 0xA0, 0x17
 
 
 class Certificate(NamedTuple):
-    """This holds the fields of an X.509 certificate that quorate uses."""
+    """The fields of an X.509 certificate that quorate uses."""
 
     subject: str
     expires: datetime
     self_signed: bool
-    """This is true if the certificate's issuer equals its subject."""
+    """True if the issuer equals the subject."""
 
 
 def parse_certificate(der: bytes) -> Certificate:

@@ -32,12 +32,12 @@ class CommitNotices:
         self._replica = replica
         self._leads = leads
         self._due: dict[int, None] = {}
-        """These Raft groups have a new commit index that the peer has not been sent yet. The one
-        that has waited longest comes first."""
+        """The groups with a new commit index that the peer has not been sent yet, the longest
+        waiting first."""
         self._sent: list[tuple[int, int, int]] = []
         self._sequence = 0
-        """This is the sequence number of the heartbeat that carried the commit indexes in `_sent`,
-        which the peer has not confirmed yet."""
+        """Of the heartbeat that carried the commit indexes in `_sent`, which the peer has not
+        confirmed yet."""
 
     def add(self, group_ids: Iterable[int]) -> None:
         """Queue these groups, whose commit indexes have risen, for the next shared heartbeat to the

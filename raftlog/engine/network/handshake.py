@@ -89,16 +89,14 @@ class IncompatibleDirectory(PeerFault):
 
 
 class PeerProcess(NamedTuple):
-    """This describes one process of a node, as the peer that was last connected to it remembers
-    it."""
+    """One process of a node, as the peer that was last connected to it remembers it."""
 
     directory: bytes
     incarnation: int
     round: int
-    """This is the last group commit of its write-ahead log that the process has reported as
-    durable."""
+    """The last group commit that the process has reported as durable."""
     answers: bool
-    """This is true if the process is still connected, and was heard from recently."""
+    """True if the process is still connected, and was heard from recently."""
 
 
 class Hello(NamedTuple):
@@ -115,34 +113,32 @@ class Hello(NamedTuple):
     """The sender's directory was formatted with these initial voters. The tuple is empty if they
     are unknown."""
     recovery: str = ""
-    """This identifies the forced recovery (`quorate cluster recover`, after the metadata quorum
-    lost its majority) that the sender went through. It is empty if there was none."""
+    """The id of the forced recovery that the sender went through; empty if there was none."""
     abandoned: tuple[ReplicaId, ...] = ()
     """A forced recovery of the sender's directory gave up these replicas, which may never connect
     again."""
     formatting: bytes = b""
-    """This random id was drawn when the directory was formatted, and reveals a second formatting
-    under the same directory id. It is empty if unknown."""
+    """A random id that was drawn when the directory was formatted, and reveals a second formatting
+    under the same directory id; empty if unknown."""
     met: tuple[bytes, bytes] = (b"", b"")
-    """This is the receiving node's directory id and its `formatting` (the random id drawn when that
-    directory was formatted), as the sender last saw them. It reveals a directory that was wiped and
-    formatted again under its old id."""
+    """The receiver's directory id and `formatting`, as the sender last saw them. It reveals a
+    directory that was wiped and formatted again under its old id."""
     nonce: bytes = b""
     """A node with a shared secret draws this for each connection, so that a `proof` cannot be
     replayed. It is empty without a secret."""
     first_round: int | None = None
-    """This is the number of the last group commit in the sender's write-ahead log when its process
-    started. A peer that has heard a higher one knows that the sender runs on an outdated copy of
-    its disk (see `identities`). Earlier releases send None, and do not know the frames ROUND and
+    """The last group commit in the sender's write-ahead log when its process started. A peer that
+    has heard a higher one knows that the sender runs on an outdated copy of its disk (see
+    `identities`). Earlier releases send None, and do not know the frames ROUND and
     DUPLICATE_NODE."""
     knows: PeerProcess | None = None
-    """This is what the sender remembers of the last process that it has seen running as the
-    receiving node, or None. It lets the receiver detect that it runs on an outdated copy of its
-    disk, or that its node id is in use."""
+    """What the sender remembers of the last process that it has seen running as the receiving node.
+    It lets the receiver detect that it runs on an outdated copy of its disk, or that its node id is
+    in use."""
     timelines: Mapping[ReplicaId, Timeline] | None = None
-    """This lists the processes that have run on the sender's data directory, and the latest one on
-    each other node's, to detect copied disks. It is empty if the sender keeps no such records.
-    Earlier releases send None, and do not know the frame TIMELINES."""
+    """The processes that have run on the sender's data directory, and the latest one on each other
+    node's, to detect copied disks. It is empty if the sender keeps no such records. Earlier
+    releases send None, and do not know the frame TIMELINES."""
 
 
 def hello_of(properties: Properties, incarnation: int) -> Hello:

@@ -96,8 +96,10 @@ class CoveredSet:
 
 
 class PeerHeartbeat(NamedTuple):
-    """This one heartbeat between two peers stands in for those of many groups. It carries the
-    changes to the set of these groups, and the size and digest of the result."""
+    """One heartbeat between two peers, which stands in for those of many groups.
+
+    It carries the changes to the set of these groups, and the size and digest of the result.
+    """
 
     sequence: int
     fresh: bool

@@ -80,8 +80,8 @@ class Identities:
         self._is_connected = is_connected
         self._accepted: dict[int, Hello] = {}
         self._saved: dict[int, PeerRound] = {}
-        """This maps each peer's node id to the number of the last group commit that the peer has
-        reported, as last saved to this node's disk (possibly before a restart)."""
+        """The last group commit that each peer has reported, as last saved to this node's disk,
+        possibly before a restart."""
         self._remembers = False
         self._engine: Engine | None = None
         self._first_round: int | None = None
@@ -90,16 +90,14 @@ class Identities:
         self._bad_message_us: int | None = None
         self._stale_nodes: set[int] = set()
         self._forked: dict[int, tuple[int, int]] = {}
-        """This tracks the nodes that were refused because copied disks have split the cluster into
-        two diverged histories. It maps each node id to the id of its process (incarnation), and the
-        time of its last attempt to connect."""
+        """The nodes that were refused because copied disks have split the cluster into two
+        histories: each one's incarnation, and the time of its last attempt to connect."""
         self._duplicates: dict[int, tuple[int, int]] = {}
         """For each node with a duplicate process, this has that process's incarnation and the time
         of its last attempt to connect."""
         self._accusers: dict[int, tuple[int, int]] = {}
-        """This tracks the refused processes that claim that this node's data directory is an
-        outdated copy. It maps the node id to the id of the process (incarnation), and the time of
-        its last attempt to connect."""
+        """The refused nodes that call this node's data directory an outdated copy: each one's
+        incarnation, and the time of its last attempt to connect."""
 
     def attach(
         self, engine: Engine, fs: FileSystem, *, cure: str, end: Callable[[str], None]

@@ -31,8 +31,8 @@ _HEARD_KEY: Final = 1 << 32
 """The write-ahead log stores the number of each peer's latest group commit in the control record (a
 key and a value) with this key. It is above all node ids, which are the other keys."""
 _HEARD: Final = Struct(">iqQ")
-"""This is the stored format of one peer's progress: its node id, the id of its process
-(incarnation), and the number of the last group commit that it has reported as durable."""
+"""A peer's stored progress: its node id, its incarnation, and the last group commit that it has
+reported as durable."""
 
 
 def forget_timelines(wal: Wal, me: ReplicaId) -> None:
@@ -68,12 +68,12 @@ class KnownTimelines:
         run = TimelineRun(max(0, engine.reactor.wall_ms()), incarnation, recovery, first, first)
         self.all[self._me] = timelines.continued(self.all.get(self._me, ()), run)
         self._peers: dict[int, tuple[ReplicaId, int]] = {}
-        """This maps each peer's node id to its replica id and the id of its process (incarnation).
-        Peers whose release does not know the TIMELINES frame are left out."""
+        """Each peer's replica id and incarnation, by node id. Peers whose release does not know the
+        TIMELINES frame are left out."""
         self._unsent: dict[ReplicaId, Timeline] = {}
         self._has_event = False
-        """This is true if this node has learned that some process has started or cast its first
-        vote, and has not told its peers yet. Such news is forwarded at once."""
+        """True if the peers have not been told yet that some process has started or cast its first
+        vote. Such news is forwarded at once."""
         self._sent_us = engine.reactor.now_us()
         self._run = self.all[self._me][-1]
         self._store(self._me)

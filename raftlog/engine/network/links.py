@@ -1,5 +1,8 @@
-"""Manages the engine's links to all peers: their output queues, heartbeats and liveness, which all
-Raft groups share."""
+"""The engine's links to its peers: the output queues, heartbeats and liveness that all groups
+share.
+
+A *shared heartbeat* between two nodes *covers* many groups: it stands in for their own heartbeats.
+"""
 
 from __future__ import annotations
 
@@ -29,9 +32,9 @@ from raftlog.thresholds import threshold
 from raftlog.types import Buffer, ReplicaId, Role
 
 STOPPED_FACTOR = 10
-"""The timeout after which a silent peer is disconnected is multiplied by this factor if the peer's
-kernel still acknowledges TCP data. Its process is then only slow or stopped, and a new connection
-would add to its work."""
+"""The factor on the timeout after which a silent peer is disconnected, if its kernel still
+acknowledges TCP data. Its process is then only slow or stopped, and a new connection would add to
+its work."""
 START_US = 30_000_000
 """A peer that first connects within this time of this node's start was running already, or has
 started together with it. One that connects later has been away."""
@@ -62,14 +65,12 @@ class Traffic:
     def __init__(self) -> None:
         self.sent_bytes = self.received_bytes = 0
         self.dropped = 0
-        """This counts the Raft messages that were dropped because the peer was not connected."""
+        """The number of Raft messages that were dropped because the peer was not connected."""
         self.round_trip_us = Histogram()
 
 
 class PeerLinks:
-    """Manages this node's links to its peers. It batches the outgoing frames of each iteration of
-    the event loop, sends each peer one heartbeat for all Raft groups, and starts elections when a
-    peer is lost."""
+    """Batches each pass's frames, sends the shared heartbeats, and reacts to lost peers."""
 
     def __init__(
         self,
@@ -82,8 +83,7 @@ class PeerLinks:
         touch: Callable[[Group], None],
         request_flush: Callable[[], None],
     ) -> None:
-        """`touch(group)` is called when a group's Raft deadline may have changed, so that the
-        engine processes the group at the end of this iteration of the event loop."""
+        """`touch(group)` has the engine look at a group whose deadline may have changed."""
         self._me = me
         self._reactor = reactor
         self._transport = transport
@@ -94,47 +94,44 @@ class PeerLinks:
         self._reach = reachability
         self._peers = reachability.peers
         self.outgoing: dict[tuple[int, bool], list[Buffer]] = {}
-        """The next `flush` sends these buffers. The key is the node id, and whether they take the
-        bulk connection."""
+        """What the next `flush` sends, by node id and whether it takes the bulk connection."""
         self._waiting: dict[int, list[Buffer]] = {}
-        """These control frames are not urgent. They leave with the next other frame to their node,
+        """Control frames that are not urgent. They leave with the next other frame to their node,
         at the latest with a heartbeat."""
         self._stopped = False
         self.sent = self.beats = 0
         self.traffic = defaultdict[int, Traffic](Traffic)
-        """This maps each peer's node id to its counters."""
+        """By the peer's node id."""
         self.elections = self.leaderships = 0
-        """These count the elections that groups on this node have started, and those they have won
-        with the first entry committed."""
+        """The number of elections that groups on this node have started, and of those that they
+        have won with the first entry committed."""
         self.spoke: set[int] = set()
-        """These nodes have sent some frame since this node's last heartbeat."""
+        """The nodes that have sent some frame since this node's last heartbeat."""
         self.tells_commits = False
         self.committed: dict[int, None] = {}
-        """These are the ids of the groups whose commit index has risen since the last heartbeat to
-        the peers. They are collected only if `tells_commits` is set, which makes that heartbeat
-        carry commit indexes."""
+        """The ids of the groups whose commit index has risen since the last heartbeat to the peers.
+        They are collected only if `tells_commits` is set, which makes that heartbeat carry commit
+        indexes."""
         self.durable_round = 0
-        """This is the last durable group commit of the write-ahead log. No ack or vote from this
-        node relies on a later one."""
+        """The last durable group commit. No ack or vote from this node relies on a later one."""
         self.heard_rounds: dict[int, int] = {}
-        """This maps each peer's node id to the last group commit that it has reported as
-        durable."""
+        """The last group commit that each peer has reported as durable, by node id."""
         self._told_rounds: dict[int, int] = {}
         self.on_duplicate: Callable[[ReplicaId, bytes], None] = lambda sender, address: None
         self.on_timelines: Callable[[ReplicaId, bytes], None] = lambda sender, body: None
         self.on_voters_back: Callable[[], None] = lambda: None
-        """This callback runs when more voters may have become reachable: a silent peer responds
-        again, or reports fewer offline groups. Groups that could not win an election then campaign
-        again."""
+        """Called when more voters may have become reachable: a silent peer responds again, or
+        reports fewer offline groups. Groups that could not win an election then campaign again."""
         self._beat_us = reactor.now_us() + timing.heartbeat_us
         reactor.call_at(self._beat_us, self._beat)
 
     # --- connections
 
     def connected(self, replica: ReplicaId) -> None:
-        """Start using a new connection to `replica`. Send it the list of this node's offline
-        groups, and queue the groups that this node leads for inclusion in the one heartbeat that
-        the two nodes share."""
+        """Start using a new connection to `replica`.
+
+        The peer gets the list of our offline groups, and the groups led here wait to be covered.
+        """
         peer = self._peers.get(replica.node)
         was_away = peer is not None or self.beats * self._timing.heartbeat_us > START_US
         if peer is None or peer.replica != replica:
@@ -152,8 +149,7 @@ class PeerLinks:
                     self._touch(group)
 
     def disconnected(self, replica: ReplicaId) -> None:
-        """Handle the loss of the connection to `replica`, and start elections in the groups that it
-        led."""
+        """Handle a lost connection, and start elections in the groups that `replica` led."""
         peer = self._peers.get(replica.node)
         if peer is not None and peer.replica == replica:
             self._reach.heard_until_us = 0
@@ -166,8 +162,10 @@ class PeerLinks:
                         self._touch(group)
 
     def tell_rounds(self, node: int, *, wanted: bool) -> None:
-        """Set whether the next connection to `node` gets ROUND frames, which report this node's
-        last durable group commit. Earlier releases do not know them."""
+        """Set whether the next connection to `node` gets ROUND frames.
+
+        They report this node's last durable group commit. Earlier releases do not know them.
+        """
         if wanted:
             self._told_rounds[node] = 0
         else:
@@ -194,8 +192,7 @@ class PeerLinks:
     def send_frame(
         self, node: int, kind: int, body: list[Buffer], *, wait: bool = False, bulk: bool = False
     ) -> None:
-        """Queue a frame that is not a Raft message, to be sent to `node` at the end of this
-        iteration of the event loop.
+        """Queue a frame that is not a Raft message, for the end of this pass.
 
         With `wait`, it is held until another frame goes out on that node's control connection,
         which saves a send here and a wakeup there. With `bulk`, it takes the connection that
@@ -208,8 +205,7 @@ class PeerLinks:
             self._queue(node, buffers, bulk=bulk)
 
     def send_message(self, group_id: int, replica: ReplicaId, message: Message) -> None:
-        """Queue one group's Raft message for `replica`, or drop it if that replica is not
-        connected."""
+        """Queue a Raft message for `replica`, or drop it if that replica is not connected."""
         peer = self._peers.get(replica.node)
         if peer is None or not peer.up or peer.replica != replica:
             self.traffic[replica.node].dropped += 1
@@ -223,9 +219,10 @@ class PeerLinks:
             self._queue(replica.node, buffers, bulk=frames.is_bulk(message))
 
     def _only_confirms(self, peer: Peer, group_id: int, reply: HeartbeatReply) -> bool:
-        """Return whether `reply` may be delayed, because it only confirms a new commit index. That
-        holds if the group's leader relies on the heartbeat shared between the two nodes, and no
-        read waits for the reply."""
+        """Return whether `reply` may be delayed, because it only confirms a new commit index.
+
+        That holds if the group is covered, and no read waits for the reply.
+        """
         is_covered = group_id in peer.follows.terms
         return is_covered and not reply.context and reply.commit > self._groups[group_id].commit
 
@@ -303,8 +300,7 @@ class PeerLinks:
         self._reactor.call_at(self._beat_us, self._beat)
 
     def _patience_us(self, peer: Peer, now: int) -> int:
-        """Return how long `peer` may be silent before the Raft groups that rely on the heartbeat
-        shared with it go back to their own heartbeats and election timers."""
+        """Return how long `peer` may be silent before covered groups use their own timers again."""
         timeout_us, groups = self._timing.election_max_us, len(self._groups)
         is_late = groups >= MANY_GROUPS and now - min(peer.acked_us, peer.heard_us) > timeout_us
         if is_late and self._transport.answers(peer.replica.node):
@@ -312,15 +308,16 @@ class PeerLinks:
         return timeout_us
 
     def _is_cut_off(self, peer: Peer) -> bool:
-        """Return whether the network may be cut to a peer that has long been silent, so that a new
-        connection might help. That is not assumed, for a limited time, while the peer's kernel
-        still acknowledges TCP data."""
+        """Return whether a long silence may be the network's, so that a new connection may help.
+
+        That is not assumed, for a limited time, while the peer's kernel still acknowledges TCP
+        data.
+        """
         stopped = peer.unheard <= STOPPED_FACTOR * self._reach.unheard_max
         return not (stopped and self._transport.answers(peer.replica.node))
 
     def heard_round(self, replica: ReplicaId, frame: memoryview) -> None:
-        """Record the last durable group commit that a peer reports in a ROUND frame, which precedes
-        most acknowledgements."""
+        """Note the peer's last durable group commit, from the ROUND frame before most acks."""
         peer = self._peers.get(replica.node)
         if peer is not None and peer.replica == replica:
             self.heard_rounds[replica.node] = frames.decode_round(frame)
@@ -369,8 +366,7 @@ class PeerLinks:
     # --- groups
 
     def _succeed(self, lost: ReplicaId) -> None:
-        """Start elections in the groups that `lost` led, because its process is disconnected or
-        silent."""
+        """Start elections in the groups that `lost` led, as it is disconnected or silent."""
         now = self._reactor.now_us()
         for group in list(self._groups.values()):  # a copy: a group may go offline here
             if group.node.leader != lost:
@@ -382,9 +378,10 @@ class PeerLinks:
                 self._touch(group)
 
     def _is_first(self, group: Group, lost: ReplicaId) -> bool:
-        """Return whether this replica should campaign first now that the leader `lost` is gone: it
-        is the first of the group's other voters, in the configuration's order, that is able to
-        lead. Choosing one voter avoids split votes."""
+        """Return whether this replica is the first voter, apart from `lost`, that may lead.
+
+        Only that one campaigns at once, which avoids split votes.
+        """
         for voter in group.node.configuration.voters:
             if voter != lost and self._reach.may_lead(voter, group.id):
                 return voter == self._me
@@ -393,9 +390,8 @@ class PeerLinks:
     def leadership(self, group: Group, state: SoftState) -> None:
         """Handle a change of a group's role, term or leader.
 
-        Each pair of nodes shares one heartbeat that replaces those of many Raft groups. The group
-        is removed from any that it relied on under its former leader. If this node now leads the
-        group, it is queued for inclusion in the heartbeats to its members' nodes.
+        What covered the group under its former leader no longer does. If this node now leads it, it
+        waits to be covered by the heartbeats to its members' nodes.
         """
         self.elections += state.role is Role.CANDIDATE
         self.leaderships += state.role is Role.LEADER and state.confirmed
@@ -417,9 +413,11 @@ class PeerLinks:
                     self._touch(group)
 
     def membership(self, group: Group) -> None:
-        """Handle a change of the members of a group that this node leads. This node sends each peer
-        one heartbeat for all Raft groups: the group is queued for inclusion in the heartbeat to
-        each new member's node, and dropped from the one to each removed member's node."""
+        """Handle a change of a group's members.
+
+        If this node leads it, it waits to be covered towards new members, and is no longer covered
+        towards removed ones.
+        """
         self._reach.version += 1
         if group.node.role is not Role.LEADER:
             return
@@ -432,14 +430,11 @@ class PeerLinks:
                 peer.candidates[group.id] = group
 
     def _consider(self, peer: Peer, group: Group) -> None:
-        """Queue `group` for inclusion in the one heartbeat that this node sends `peer` for all its
-        groups, if the peer is connected and a member of the group."""
         if peer.up and peer.replica in members_of(group.node.configuration):
             peer.candidates[group.id] = group
 
     def forget(self, group: Group) -> None:
-        """Drop a removed Raft group from the heartbeats that this node and each peer exchange on
-        behalf of all their groups."""
+        """Drop a removed group from the shared heartbeats."""
         self._reach.called.discard(group.id)
         for peer in self._peers.values():
             peer.stopped_leading(group)
@@ -447,8 +442,7 @@ class PeerLinks:
                 peer.refused.append(group.id)  # its leader may remove it later
 
     def retire(self, group: Group) -> None:
-        """Drop a Raft group that has gone offline on this node from the heartbeats that this node
-        and each peer exchange on behalf of all their groups.
+        """Drop a group that has gone offline here from the shared heartbeats.
 
         The peers still run the group, so they have to be told.
         """

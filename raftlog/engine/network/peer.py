@@ -79,11 +79,11 @@ class Peer:
         self.acked_us = 0
         self.heard_us = 0
         self.unheard = 0
-        """This counts the heartbeats sent to the peer since its last frame arrived."""
+        """The number of heartbeats sent to the peer since its last frame arrived."""
         self.sent: deque[tuple[int, int]] = deque(maxlen=UNANSWERED_MAX)
         """Each unanswered heartbeat is listed with its sequence number and its send time."""
         self.answered_last = 0
-        """This is the sequence number of the last heartbeat that the peer answered."""
+        """The sequence number of the last heartbeat that the peer answered."""
         self.answered_us = 0
         """The last answered heartbeat was sent at this time, so the peer has heard this node since.
         It is 0 while the peer is disconnected."""
@@ -91,16 +91,14 @@ class Peer:
         """A reply to the heartbeat with this sequence number, or to a later one, proves that the
         peer follows no other leader in any group that this node leads."""
         self.leads = CoveredSet()
-        """This node leads these groups, and its one heartbeat to the peer replaces their own Raft
-        heartbeats."""
+        """The groups led here whose own heartbeats to the peer are replaced by the shared one."""
         self.follows = CoveredSet()
         """The peer leads these groups, and its one heartbeat to this node replaces their own Raft
         heartbeats."""
         self.commits = CommitNotices(replica, self.leads)
         self.candidates: dict[int, Group] = {}
-        """This node leads these groups, and the peer is a member. They still send it Raft
-        heartbeats of their own, and wait to be included in the one heartbeat that the two nodes
-        share."""
+        """The groups led here that still send the peer their own heartbeats, and wait to be
+        included in the shared one."""
         self.removed: list[int] = []
         self.refused: list[int] = []
         self.offline: set[int] = set()

@@ -14,7 +14,7 @@ from raftlog.engine.network.timelines import Timeline
 
 
 class PeerRefusal(Enum):
-    """This is the reason for which a node's process is not allowed to connect."""
+    """Why a node's process is not allowed to connect."""
 
     STALE_DIRECTORY = "old_copy"  # the released spelling
     DUPLICATE_NODE = "twin"  # the released spelling

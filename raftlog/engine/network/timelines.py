@@ -41,25 +41,23 @@ _HEAD: Final = Struct(">i16sB")
 
 
 class TimelineRun(NamedTuple):
-    """This records one process that has run on a data directory, from its start to its exit, and
-    the range of write-ahead log group commits that it wrote."""
+    """One process that has run on a data directory, and the group commits that it wrote."""
 
     started_ms: int
     """The process started at this wall-clock time. If the clock was set back, this is instead just
     after the start of the previous process on the same data directory."""
     incarnation: int
     recovery: int
-    """This is the number of the last forced recovery (`quorate cluster recover`, after a lost
-    majority) that the data directory went through, or 0 if there was none."""
+    """The number of the directory's last forced recovery, or 0 if there was none."""
     first_round: int
     """The write-ahead log ended at this group commit when the process started."""
     last_round: int
-    """This is the last group commit that the process is known to have made durable."""
+    """The last group commit that the process is known to have made durable."""
     has_voted: bool = False
-    """This is true if the process has voted in a group that has other voters."""
+    """True if the process has voted in a group that has other voters."""
     is_catching_up: bool = False
-    """This is true while the process must not vote, because another process has run on a copy of
-    its data directory at the same time. Only the node itself stores this flag; peers drop it."""
+    """True while the process must not vote, because another has run on a copy of its data directory
+    at the same time. Only the node itself stores this flag; peers drop it."""
 
     @property
     def key(self) -> tuple[int, int]:

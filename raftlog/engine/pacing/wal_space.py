@@ -30,8 +30,8 @@ class WalSpace:
     def __init__(self) -> None:
         self.holds_clients = False
         self.for_leaders = sys.maxsize
-        """This node's followers may append this many more bytes from their leaders, at the rate
-        that the write-ahead log's free space allows. It is negative if they have to wait."""
+        """The bytes that this node's followers may still append, at the rate that the write-ahead
+        log's free space allows; negative if they have to wait."""
         self._debt = self._clients_debt = 0
 
     def relax(self) -> None:

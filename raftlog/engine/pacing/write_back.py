@@ -52,11 +52,11 @@ class WriteBacklog:
     def __init__(self) -> None:
         self.is_behind = False
         self.is_stuck = False
-        """This is true while the disk hangs. If too much unsynced data has piled up as well
-        (`is_behind`), clients' writes are refused instead of delayed."""
+        """True while the disk hangs. If too much unsynced data has piled up as well (`is_behind`),
+        clients' writes are refused instead of delayed."""
         self.is_full = False
-        """This is true while the write-ahead log is at its size limit. Writers that cannot wait
-        must be refused."""
+        """True while the write-ahead log is at its size limit. Writers that cannot wait must be
+        refused."""
         self._watchers: dict[object, Callable[[], None]] = {}
 
     def watch(self, callback: Callable[[], None]) -> Callable[[], object]:
@@ -103,24 +103,22 @@ class WriteBack:
         self.limit_bytes = UNSYNCED_BYTES
         self.backlog = WriteBacklog()
         self.refuses = False
-        """This is true while the appends that this node's followers receive are queued instead of
-        written, because the disk is too far behind or the write-ahead log is nearly full."""
+        """True while the appends that followers receive are queued instead of written, because the
+        disk is too far behind or the write-ahead log is nearly full."""
         self.held = HeldAppends(deliver)
         self.behind_us = 0
-        """This is the total time for which writers have had to wait for the disk."""
+        """The total time for which writers have had to wait for the disk."""
         self._reactor = reactor
         self._after_durable = after_durable
         self._checkpoint = checkpoint
         self._dirty: dict[Group, int] = {}
-        """This maps each Raft group to the bytes that were written to its log files since their
-        last sync was requested."""
+        """The bytes written to each group's files since their last sync was requested."""
         self._written = self._durable = self._covered = self._forgotten = self._next_check = 0
-        """These are running totals of payload bytes: written, durable in the write-ahead log,
-        handed to a sync job, and no longer tracked. Their differences give the unsynced bytes. The
-        limits are checked again when `_written` reaches `_next_check`."""
+        """Running totals of payload bytes: written, durable in the write-ahead log, handed to a
+        sync job, and no longer tracked. Their differences give the unsynced bytes. The limits are
+        checked again when `_written` reaches `_next_check`."""
         self._synced = 0
-        """This is the running total of the bytes in the Raft groups' log files that have been
-        synced."""
+        """The running total of synced bytes in the groups' files."""
         self._just_synced: deque[int] = deque()
         """Each finished sync of a group's log files appends its number of bytes to this queue, from
         its own thread. The event loop adds them to the total `_synced`."""
@@ -130,8 +128,8 @@ class WriteBack:
         self._space = WalSpace()
         self._checked_us = self._checked_written = self._checked_synced = 0
         self._of_clients = 0
-        """This counts the bytes that clients have written, to groups that this node leads, since
-        the limits on unsynced data were last checked."""
+        """The bytes that clients have written to groups led here, since the limits were last
+        checked."""
         self._credit = 0
         """Clients may still write this many bytes while the unsynced data is at its limit. Finished
         syncs earn more."""

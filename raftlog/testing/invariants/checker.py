@@ -31,7 +31,7 @@ class CheckedReplica(Protocol):
     directory: DirectoryModel
     seen: CheckedState
     applied: int
-    """This is the index of the last entry that the replica's state machine has applied."""
+    """The index of the last entry that the state machine has applied."""
 
     @property
     def node(self) -> Node:
@@ -69,11 +69,11 @@ class CheckedState:
         self.commit = 0
         self.matches: dict[ReplicaId, int] = {}
         self.configuration = Configuration(())
-        """This is the replica's membership configuration as of its previous input. The checker
-        keeps it because the current input may already have changed it."""
+        """As of the replica's previous input, because the current one may already have changed
+        it."""
         self.check_configuration = True
-        """This is true if the log's membership entries may have changed since the checker last
-        compared them with the configuration that the Raft core uses."""
+        """True if the log's membership entries may have changed since they were last compared with
+        the core's configuration."""
 
 
 class InvariantChecker:

@@ -33,10 +33,10 @@ class Change(NamedTuple):
     """One atomic change of a replica's log or hard state: a crash keeps all of it or none."""
 
     number: int
-    """This numbers the Ready (the Raft core's output) that made the change. The change is durable
-    once that Ready is reported as stored."""
+    """Of the `Ready` that made the change. The change is durable once that Ready is reported as
+    stored."""
     install: SnapshotMeta | None = None
-    """This snapshot from the leader replaces the whole log."""
+    """A snapshot from the leader that replaces the whole log."""
     truncate_from: int = 0
     entries: Sequence[Entry] = ()
     hard_state: HardState | None = None
@@ -145,7 +145,7 @@ class DirectoryModel:
         self.visible = Image(birth)
         self.durable = Image(birth)
         self._in_flight: deque[Change] = deque()
-        """These changes are not yet known to be durable. The oldest is first."""
+        """The changes that are not yet known to be durable, the oldest first."""
         self._number = 0
 
     def decided(self, ready: Ready, *, trusted: int) -> None:

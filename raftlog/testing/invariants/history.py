@@ -57,16 +57,15 @@ class RunHistory:
 
     def __init__(self) -> None:
         self.leaders: dict[int, tuple[ReplicaId, int]] = {}
-        """This maps each term to its leader, as (replica, incarnation)."""
+        """Each term's leader, as (replica, incarnation)."""
         self.facts: dict[tuple[int, int], Fact] = {}
         self.committed: list[Committed] = [Committed(0, 0, 0)]
-        """These are the committed entries, by index. Index 0 stands for the creation of the
-        group."""
+        """By index. Index 0 stands for the creation of the group."""
         self._commit_terms = [0]
         """For each index, this has the term of the leader that committed the entry."""
         self.digests: dict[int, tuple[int, int]] = {0: (0, 0)}
-        """This maps an applied index to the (state digest, next offset) of the first replica that
-        reached it."""
+        """By applied index, the (state digest, next offset) of the first replica that reached
+        it."""
 
     def elected(self, term: int, replica: ReplicaId, incarnation: int) -> bool:
         """Record the leader of a term, and return True. Raise Violation if the term has had another

@@ -69,12 +69,11 @@ class Played:
     the inputs that had an effect."""
 
     invariant: str = ""
-    """This names the invariant that the replayed inputs broke, or the type of the exception that
-    they caused. It is empty if all invariants held."""
+    """The invariant that broke, or the type of the exception; empty if all invariants held."""
     detail: str = ""
     events: list[ScheduleEvent] = field(default_factory=list)
-    """These are the replayed inputs that had an effect. Each one that delivered a message is
-    updated to name the message that it really delivered."""
+    """The replayed inputs that had an effect. Each one that delivered a message is updated to name
+    the message that it really delivered."""
     traces: list[list[str]] = field(default_factory=list)
     """For each replayed event, this has the lines that describe its effects. They are filled in
     only if `play` was called with `tell=True`."""
@@ -96,8 +95,8 @@ class Player(RaftWorld):
         super().__init__(options, self._stage, self._said, Trace(whole=False))
         self._trips: dict[int, ScheduleEvent] = {}
         self._current: list[ScheduleEvent] = []
-        """This holds the recorded input that is being replayed, preceded by the planned crash (a
-        `trip` event) that interrupted it, if any."""
+        """The input that is being replayed, preceded by the planned crash (a `trip` event) that
+        interrupted it, if any."""
         self._found: list[Exception] = []
 
     def found(self, error: Exception) -> None:

@@ -98,8 +98,7 @@ class RecordedNode(SimNode):
     cluster: RecordedCluster
     process: RecordedProcess
     _last = 0
-    """This is the position of the node's latest input in the list of all inputs that the simulation
-    has recorded."""
+    """The position of the node's latest input among all recorded inputs."""
     _step = _call = 0
     """When the node's latest input was recorded, a planned crash was this many engine steps or disk
     calls away. 0 means that none was planned."""

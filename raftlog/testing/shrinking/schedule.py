@@ -31,8 +31,8 @@ SETTINGS = (
     "inline_sync_below_us",
     "coalesce_after_us",
 )
-"""These simulation options affect the replay of recorded events, so a saved schedule lists them in
-its `group` line. The Raft timing has a line of its own."""
+"""The options that affect a replay, which a saved schedule lists in its `group` line. The Raft
+timing has a line of its own."""
 
 
 class ScheduleEvent(NamedTuple):
@@ -40,20 +40,20 @@ class ScheduleEvent(NamedTuple):
     its command does not use keep their defaults."""
 
     word: str
-    """This names the kind of input, such as "deliver" or "crash". `WORDS` lists all kinds."""
+    """The kind of input, such as "deliver" or "crash"; see `WORDS`."""
     node: int
     at_us: int = 0
     """The node's clock advances to this time before it gets the input. 0 leaves the clock
     unchanged, except that a `tick` input advances it to the node's next timer."""
     peer: int = 0
-    """This is the other node that the input involves: the sender of a message, a newly connected
-    peer, or the target of a leadership transfer."""
+    """The other node: the sender of a message, a newly connected peer, or the target of a
+    leadership transfer."""
     message: str = ""
     """For an input that delivers a message, this is the message formatted as text. When the input
     is replayed, any message sent with this text can be delivered."""
     age: int = 0
-    """This selects a substitute if, when recorded inputs are replayed, the message to deliver was
-    never sent: among the sent messages of its kind, the one this many before the latest."""
+    """Selects a substitute if a replay never sent the message to deliver: among the sent messages
+    of its kind, the one this many before the latest."""
     number: int = 0
     """For a simulated client's read or write, this is the operation's number, which is printed as
     in `op5`."""
@@ -71,7 +71,7 @@ class ScheduleEvent(NamedTuple):
     """In a `trip` event (a crash in the middle of handling the next input), the process crashes
     during the disk call with this number."""
     fate: int = 0
-    """This seed decides which unsynced data a crash loses. 0 kills only the process, and loses
+    """The seed that decides which unsynced data a crash loses. 0 kills only the process, and loses
     nothing."""
 
 
@@ -92,8 +92,8 @@ WORDS = {
     "campaign": "campaign n1: start an election at once",
     "change": "change n1 voters=n1,n2 learners=n3: make these the members",
 }
-"""This maps each command of a schedule (a replayable list of inputs) to an example with its
-meaning. Commands for a Raft group accept `group=2`."""
+"""An example of each command of a schedule, with its meaning. Commands for a Raft group accept
+`group=2`."""
 
 _WITH_PEER = ("connect", "disconnect", "deliver", "transfer")
 _DETAILS = {

@@ -58,18 +58,17 @@ class Shrunk:
 
     options: SimOptions
     schedule: EventSchedule | None
-    """These are the fewest inputs found that reproduce the simulation's failure. It is None if only
-    the options could be simplified."""
+    """The fewest inputs found that reproduce the failure; None if only the options could be
+    simplified."""
     events: int
-    """This many inputs remain in the minimal reproduction, or 0 if only the simulation's options
-    could be simplified."""
+    """The number of inputs that remain; 0 if only the options could be simplified."""
     recorded: int
     """The failing simulation had this many inputs before they were minimized."""
     runs: int
     replays: int
     text: str
-    """This is the minimal reproduction as `--save` writes it: comments and, if the inputs could be
-    minimized, each input with its effects."""
+    """What `--save` writes: comments and, if the inputs could be minimized, each input with its
+    effects."""
 
 
 def shrink(options: SimOptions, failure: FailedSeed) -> Shrunk:

@@ -55,8 +55,8 @@ class SteppedProcess(SimProcess):
         super().__init__(reactor, name, self.draws, 0, 0, no_latency)
         self.clock_us = reactor.clock_us
         self.jobs: tuple[list[Job], list[Job]] = ([], [])
-        """These are two queues of unfinished blocking jobs: those of the thread that syncs the
-        write-ahead log, and those of the background thread."""
+        """The unfinished jobs of the thread that syncs the write-ahead log, and of the background
+        thread."""
         self._timers: list[tuple[int, int, VirtualTimer]] = []
         self._sequence = 0
 

@@ -37,9 +37,9 @@ class SeedResult:
     """The simulation's event loop ran this many callbacks."""
     simulated_us: int
     commit: int
-    """This many entries were committed, summed over all Raft groups."""
+    """The number of committed entries, summed over all groups."""
     terms: int
-    """This many Raft terms had a leader, summed over all Raft groups."""
+    """The number of terms that had a leader, summed over all groups."""
     operations: Counter[str]
     probes: Counter[str]
 

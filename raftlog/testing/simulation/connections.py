@@ -21,8 +21,7 @@ class _Connection:
     def __init__(self, epoch: int, ends: tuple[int, int]) -> None:
         self.epoch = epoch
         self.ends = ends
-        """These are the incarnation numbers of the two processes. A restart of either breaks the
-        connection."""
+        """The incarnations of the two processes. A restart of either breaks the connection."""
 
 
 class SimConnections:

@@ -19,8 +19,8 @@ from raftlog.testing.simulation.workload import OperationHistory, SimOperation, 
 from raftlog.types import ReplicaId
 
 CHUNK_TRIP_US = 5_000
-"""This is the time allowed, once all faults have ended, to send a snapshot chunk, get the answer
-and read the next chunk."""
+"""The time allowed, once all faults have ended, to send a snapshot chunk, get the answer and read
+the next chunk."""
 TIMEOUT_US = SECOND_US
 RETRY_US = 20_000
 WANDER = 0.05

@@ -31,12 +31,11 @@ LINK_US = (50, 200)
 """While the fault that tests leader leases runs, packets are delayed by a time in this range. Those
 to the old leader may be delayed further."""
 ROUND_TRIP_US = 5_000
-"""This is the time to request a Raft vote, make it durable and answer the request, unless disks are
-slow."""
+"""The time to request a vote, make it durable and answer, unless disks are slow."""
 
 IN_TIME = "leader elected within a round trip after a lease"
-"""This names the coverage counter for elections that followed the end of the old leader's lease so
-closely that they would reveal a lease that is slightly too long."""
+"""The coverage counter for elections so soon after the old leader's lease that they would reveal a
+lease that is slightly too long."""
 
 After = Callable[[int, Callable[[], None]], None]
 

@@ -29,7 +29,7 @@ class SimMachine:
 
     def __init__(self) -> None:
         self.digest = 0
-        """This CRC-32 is chained over every applied command, so that replicas can be compared."""
+        """A CRC-32 chained over every applied command, so that replicas can be compared."""
         self.operations = array("Q")
 
     def apply(self, command: bytes, position: LogPosition) -> int:

@@ -43,8 +43,7 @@ class SimNode:
         self.process: SimProcess
         self.engine: WatchedEngine
         self.replicas: dict[int, SimReplica] = {}
-        """This maps each Raft group's id to its replica in the node's most recently started
-        process."""
+        """Those of the most recently started process, by group id."""
         self.crash_in = 0
         """The process crashes when the Raft engine has passed this many more crash points (places
         in its work at which a crash can be injected). 0 means that no crash is planned."""

@@ -40,11 +40,11 @@ FAULTS = (
 """Any seed may draw these kinds of faults, whatever its other options are."""
 
 BIT_ROT = "bit_rot"
-"""This fault corrupts a node's data. That loses a replica for good, so it is only used if an intact
-majority remains and the members do not change."""
+"""A fault that corrupts a node's data. That loses a replica for good, so it is only used if an
+intact majority remains and the members do not change."""
 
 SIEGE = "siege"
-"""This fault tries to make a deposed leader serve a stale read from its lease
+"""A fault that tries to make a deposed leader serve a stale read from its lease
 (`raftlog.testing.simulation.lease_attack`). It is only used with lease reads."""
 
 ALL_FAULTS = (*FAULTS, BIT_ROT, SIEGE)
@@ -75,7 +75,7 @@ class SimOptions:
     nodes: int = 3
     """The simulated cluster starts with this many voters."""
     spares: int = 0
-    """This many further nodes are not members at first, and can be added by a membership change."""
+    """Further nodes that are not members at first, and that a membership change can add."""
     groups: int = 1
     """The simulation has this many Raft groups. Each has a replica on every node, and the first has
     most of the clients."""
@@ -87,7 +87,7 @@ class SimOptions:
     payload_bytes: int = 16
     faults: tuple[str, ...] = ()
     fault_every_us: int = 600_000
-    """This is the mean time between two injected faults."""
+    """The mean time between two injected faults."""
     quality: LinkQuality = LinkQuality()
     timing: Timing = Timing()
     pass_us: int = 0
@@ -104,9 +104,9 @@ class SimOptions:
     part_bytes: int = 16_384
     """Segment size of the write-ahead log; small, so that segments are recycled all the time."""
     coalesce_after_us: int = -1
-    """This staggers the moment at which nodes begin to send commit indexes in the heartbeat between
-    brokers (`Engine.coalesce_commits`), as in a rolling upgrade. Node n begins n times this long
-    after each start; with -1 none does."""
+    """Staggers when nodes begin to send commit indexes in the shared heartbeat
+    (`Engine.coalesce_commits`), as in a rolling upgrade. Node n begins n times this long after each
+    start; with -1 none does."""
 
     @staticmethod
     def draw(seed: int, *, seconds: float = 10) -> SimOptions:

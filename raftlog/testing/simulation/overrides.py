@@ -16,7 +16,7 @@ from raftlog.testing.network import LinkQuality
 from raftlog.testing.simulation.options import ALL_FAULTS, SECOND_US, SimOptions
 
 _ELSEWHERE = ("seed", "fault_phase_us")
-"""These fields of `SimOptions` are set by `--seed` and `--seconds`, and get no generated
+"""The fields of `SimOptions` that `--seed` and `--seconds` set, and that get no generated
 argument."""
 NAMES = tuple(item.name for item in fields(SimOptions) if item.name not in _ELSEWHERE)
 NONE = "none"

@@ -13,8 +13,7 @@ Callback = Callable[[], None]
 
 
 class SimulatedCrash(BaseException):
-    """This is raised at the point where a simulated process crashes. Like SIGKILL, the code under
-    test must not catch it."""
+    """Raised where a simulated process crashes. Like SIGKILL, it must not be caught."""
 
 
 CRASHES = (SimulatedCrash, PowerCut)

@@ -29,10 +29,9 @@ class FailedSeed:
 
     seed: int
     invariant: str
-    """This names the invariant that broke, or the type of an exception from the code under test."""
+    """The invariant that broke, or the type of an exception from the code under test."""
     report: str
-    """This text for the user has the error, the simulation's last events, and the command that
-    reproduces the failure."""
+    """The error, the simulation's last events, and the command that reproduces the failure."""
 
 
 @dataclass(slots=True)

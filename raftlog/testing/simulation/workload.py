@@ -41,8 +41,7 @@ class OperationHistory:
     def __init__(self) -> None:
         self.operations: dict[int, SimOperation] = {}
         self.longest = 0
-        """This is the greatest length of the replicated list that any completed operation has
-        seen."""
+        """The greatest length of the list that any completed operation has seen."""
         self.counts: Counter[str] = Counter()
 
     def invoke(self, span: int) -> SimOperation:
