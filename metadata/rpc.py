@@ -91,12 +91,12 @@ class Rpc:
         self._open: dict[int, _Call] = {}
         self._next = 1
         self._callers: dict[int, object] = {}
-        """For each calling node, this has a token of its current connection. An answer is only sent
-        if the token is still the one that its request saw."""
+        """A token of each calling node's current connection. An answer is only sent if the token is
+        still the one that its request saw."""
         self._handlers: dict[str, tuple[CborSchema, Handler]] = {}
         self._listeners: dict[str, tuple[CborSchema, Listener]] = {}
         self._complained: set[str] = set()
-        """A malformed request or answer was already logged for each of these operations."""
+        """The operations for which a malformed request or answer was already logged."""
 
     def __len__(self) -> int:
         """Return the number of calls that wait for their answers."""

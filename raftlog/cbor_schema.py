@@ -224,8 +224,8 @@ class Struct:
         self._unpack = tuple([kind.unpack for _, kind in fields])
         kinds = {kind for _, kind in fields}
         self._same = next(iter(kinds)) if len(kinds) == 1 else None
-        """If all fields of the struct share one schema, this is that schema, and otherwise None. It
-        lets a struct that has only integers be validated without a call for each field."""
+        """The schema that all fields share, if any. With it, a struct of integers is validated
+        without a call for each field."""
 
     def pack(self, value: Any) -> list[object]:
         values = [getattr(value, name) for name, _ in self.fields]

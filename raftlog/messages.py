@@ -16,7 +16,7 @@ class VoteRequest(NamedTuple):
     (dissertation, 9.6) for `term`."""
 
     term: int
-    """In a pre-vote, this is the term in which the sender would campaign: its own term plus one."""
+    """In a pre-vote, the term in which the sender would campaign: its own plus one."""
     last_index: int
     last_term: int
     pre_vote: bool

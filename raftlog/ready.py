@@ -114,5 +114,5 @@ class Ready:
     """The active voters and learners, if they have changed. The change may not be committed yet."""
     paused: Sequence[PausedRead] = ()
     has_news: bool = True
-    """If this is false, the engine can skip `snapshot_wanted`, `reads`, `soft_state`,
-    `configuration` and `paused`: all are empty."""
+    """False if `snapshot_wanted`, `reads`, `soft_state`, `configuration` and `paused` are all
+    empty, so that the engine can skip them."""

@@ -39,8 +39,8 @@ from raftlog.types import shared_replica_id
 from raftlog.untrusted_cbor import InvalidCbor, decode_stored
 
 ENVELOPE = 1
-"""Every encoded entry of the metadata log is a list `[ENVELOPE, records]`, which begins with this
-format version. Entries with another version are refused."""
+"""The format version that begins every entry, `[ENVELOPE, records]`. Entries with another version
+are refused."""
 ENTRY_BYTES_MAX = 2 * 1024 * 1024
 """An encoded entry is never larger: a topic of 10,000 partitions with 7 replicas fits."""
 RECORDS_PER_ENTRY_MAX = 20_000

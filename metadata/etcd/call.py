@@ -76,7 +76,7 @@ class EtcdCall(ABC):
         self.on_drained: Callable[[], None] = _nothing
         """Called when `queued_bytes` has returned to 0."""
         self.requires_leader = False
-        """If this is true, the client wants an error instead of silence while no member leads."""
+        """True if the client wants an error instead of silence while no member leads."""
         self.state: Any = None
         """The service keeps its state for a stream here, from the first request on."""
         self.token = b""
@@ -146,15 +146,15 @@ class Method(NamedTuple):
     """One method of etcd's API: its gRPC path, JSON routes, request type and handler."""
 
     path: str
-    """gRPC clients call the method by this path, such as /etcdserverpb.KV/Range."""
+    """For gRPC, such as /etcdserverpb.KV/Range."""
     routes: tuple[str, ...]
-    """The JSON gateway serves the method at these paths, such as /v3/kv/range."""
+    """For the JSON gateway, such as /v3/kv/range."""
     request: Any
-    """The method's requests are instances of this class from `messages`."""
+    """A class from `messages`."""
     serve: Serve
     """Called with each request."""
     many_requests: bool = False
-    """If this is true, the client may stream several requests in one call."""
+    """True if the client may stream several requests in one call."""
     many_responses: bool = False
     counters: CallCounters = CallCounters(lambda: 0)
     """The transports count the method's calls here. Nothing reads the default counters."""

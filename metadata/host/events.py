@@ -13,8 +13,7 @@ from metadata.store.values import Event, KeyValue
 from metadata.store.watchers import Changes
 
 Fetch = Callable[[], Awaitable[tuple[int, Iterable[Changes]]]]
-"""A function of this type waits for changes, and returns them with the revision up to which they
-are complete."""
+"""Waits for changes, and returns them with the revision up to which they are complete."""
 
 
 class Events:

@@ -44,9 +44,8 @@ class Protection:
         `raftlog.host.authentication`."""
         self.secret = self.peer_secret = secret
         self.alternate_secret = self.alternate_peer_secret = ""
-        """While a shared secret is being rotated, the other side of a connection may authenticate
-        with these secrets instead of the main ones. The first is for clients, and the second for
-        members."""
+        """What the other side may present instead of the main secrets, while those are being
+        rotated. The first is for clients, and the second for members."""
         self.is_member = False
         """True if this process connects to others as a member, not as a client."""
         self.authenticates = False

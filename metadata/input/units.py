@@ -114,7 +114,7 @@ class Unit(NamedTuple):
     read: Callable[[str], Fraction]
     """Parses a text with an explicit unit, such as "2m" or "1GiB", to milliseconds or bytes."""
     size: int = 1
-    """One of this unit equals this many milliseconds or bytes."""
+    """In milliseconds or bytes."""
 
     def amount(self, text: str) -> Fraction:
         """Convert the text to this unit: for seconds, both "2m" and "120" give 120."""

@@ -159,13 +159,14 @@ class StoreMember:
         self.authenticator = StoreAuthenticator(reactor, self.machine.auth)
         self.unapplied_users = UnappliedUsers(reactor, replica)
         self.open_port = ""
-        """If clients could pose as members, this says why, and authentication cannot be enabled."""
+        """Why clients could pose as members, if they could. Authentication then cannot be
+        enabled."""
         self.disk_refusal: Callable[[int], str] | None = None
         """Given a number of new bytes, this returns why the disk has no space for them, or ""."""
         self.pending = PendingRequests(reactor)
         self._compaction = PeriodicTask(reactor, "store compaction", self._compact)
         self._compacting = 0
-        """As the leader, this member has proposed to compact up to this revision."""
+        """The revision up to which this member, as the leader, has proposed to compact."""
         self._users_changed = self._saves_users = False
         self.calls: dict[str, CallCounters] = {}
         """By the path of each method of etcd's API, once that API is served."""

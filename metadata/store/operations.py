@@ -38,7 +38,7 @@ from raftlog.cbor_schema import (
 from raftlog.disk.properties import DIRECTORY_ID_BYTES, NODE_ID_MAX
 
 REQUEST_BYTES_MAX: Final = 1536 * 1024
-"""One operation may have this size, including its keys and values. This is etcd's limit."""
+"""etcd's limit on one operation, including its keys and values."""
 KEY_BYTES_MAX: Final = REQUEST_BYTES_MAX
 VALUE_BYTES_MAX: Final = REQUEST_BYTES_MAX
 OPERATIONS_MAX: Final = 128
@@ -84,7 +84,7 @@ class Put(NamedTuple):
     value: bytes
     lease: int = 0
     previous: bool = False
-    """If this is set, the answer has the key's previous version."""
+    """Whether the answer has the key's previous version."""
     keep_value: bool = False
     keep_lease: bool = False
 
@@ -170,7 +170,7 @@ class RemoveMember(NamedTuple):
 
     node: int
     replace: bool
-    """If this is set, a new member is added at the same address, and the answer is its node id."""
+    """Whether a new member is added at the same address; the answer is then its node id."""
 
 
 class UpdateMember(NamedTuple):
@@ -453,9 +453,9 @@ class _Address:
     """The schema of a member's address: `host:port`, spelled as `normal` returns it."""
 
     is_new: bool = False
-    """If this is True, the address is being added to the list of members, and a host with a colon
-    must be a real IPv6 address. Other addresses are exempt, because earlier releases accepted any
-    text there."""
+    """True if the address is being added to the list of members, so that a host with a colon must
+    be a real IPv6 address. Other addresses are exempt, because earlier releases accepted any text
+    there."""
 
     def unpack(self, raw: object) -> str:
         if type(raw) is not str or not is_address(raw) or normal(raw) != raw:

@@ -119,8 +119,8 @@ class _Watch:
         self.watcher: Watcher
         self.has_news = False
         self.parts: Iterator[tuple[list[Any], bool]] | None = None
-        """When a watch's changes are too large for one answer, this holds the parts that were not
-        sent yet. Each further long poll of the client gets one part."""
+        """The unsent parts of changes that are too large for one answer. Each further long poll of
+        the client gets one part."""
         self.poll: OnAnswer | None = None
         self.timer: Timer | None = None
 

@@ -44,8 +44,7 @@ class Support(NamedTuple):
 
 OnSupport = Callable[[Support], None]
 AskSupport = Callable[[OnSupport], None]
-"""A function of this type finds out which feature level all members support, and calls back
-once."""
+"""Finds out which feature level all members support, and calls back once."""
 
 
 def ask_members(rpc: Rpc, members: Iterable[ListedMember], on_support: OnSupport) -> None:

@@ -44,7 +44,7 @@ class KeyValue(NamedTuple):
     key: bytes
     value: bytes
     created: int
-    """The key was created in this revision."""
+    """The revision in which the key was created."""
     modified: int
     """The revision in which this value was written."""
     version: int

@@ -45,7 +45,7 @@ class Changes(NamedTuple):
 
     revision: int
     changes: Iterable[Change]
-    """On a member, this is a `results.ChangeList`, which unpacks the changes during iteration."""
+    """On a member, a `results.ChangeList`, which unpacks the changes during iteration."""
 
 
 def check_watchable(after: int, current: int) -> None:

@@ -125,7 +125,7 @@ class SyncObjHost:
         """The member whose Raft log replicates the calls; None until it is open."""
         self.is_ready = False
         self.failure: BaseException | None = None
-        """Once the member has stopped, this is the reason why it accepts no further calls."""
+        """Why the member accepts no further calls, once it has stopped."""
         self.state = _STATES[Role.FOLLOWER]
         refuse_green_threads()
         self._on_tick = on_tick

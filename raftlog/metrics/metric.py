@@ -26,8 +26,7 @@ class Metric(NamedTuple):
     empty value is omitted."""
     meaning: str
     alias_of: str = ""
-    """If this metric is only another name for a metric, this has the name of that original.
-    Otherwise it is ""."""
+    """The name of the metric for which this is only another name; otherwise ""."""
 
 
 class Section(NamedTuple):

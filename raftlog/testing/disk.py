@@ -239,8 +239,8 @@ class VirtualDisk:
         """If False, a read does not bring evicted pages back into the page cache, as under memory
         pressure."""
         self.tells_pages = True
-        """If this is False, every non-blocking read (`pread_nowait`) reports a page cache miss, as
-        on a file system that has a cache of its own."""
+        """With False, every `pread_nowait` misses the page cache, as on a file system that has a
+        cache of its own."""
         self.cold_reads = 0
         self.on_cold_read: Callable[[str], object] = len
         """Called with the path whenever a read waits for the disk."""

@@ -77,8 +77,7 @@ class Partition:
     """Preferred leader first."""
     assignment_epoch: int
     former: tuple[ReplicaId, ...] = ()
-    """While a reassignment is in progress, these are the partition's replicas from the last
-    complete assignment. Otherwise the tuple is empty."""
+    """The last complete assignment while a reassignment is in progress; otherwise empty."""
     settled_term: int = 0
     """The term in which the last reassignment was completed; 0 if there was none."""
     first_term: int = 0

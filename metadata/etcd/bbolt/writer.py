@@ -36,7 +36,7 @@ PART_BYTES: Final = 32 * 1024
 CHILDREN: Final = 100
 """A branch page gets this many children. Their keys fit one page if none exceeds 24 bytes."""
 _FREELIST: Final = 2
-"""The freelist, which is always empty, is on the page with this number."""
+"""The page of the freelist, which is always empty."""
 _Children = list[tuple[bytes, int]]
 """A branch page has the first key and the page number of each child."""
 

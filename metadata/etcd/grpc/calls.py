@@ -64,7 +64,7 @@ class GrpcCalls:
         self.left: dict[int, None] = {}
         """The server has reset these streams, so frames that still arrive for them are ignored."""
         self.window = 65_535
-        """Each new call starts with this send window, in bytes."""
+        """The initial send window of each new call, in bytes."""
         self.unfinished_bytes = 0
         """The buffered bytes of all incomplete requests."""
 

@@ -13,8 +13,8 @@ from typing import Final
 from metadata.etcd.grpc.frames import Http2ErrorCode, Http2ProtocolError
 
 CREDIT_MAX: Final = 10_000
-"""Each connection starts with this budget (credit) for HTTP/2 frames that do no useful work, such
-as pings and resets. So a client can cancel this many calls at once without being disconnected."""
+"""A connection's initial credit, and so the number of calls that a client can cancel at once
+without being disconnected."""
 CREDIT_PER_CALL: Final = 4
 CREDIT_PER_READ: Final = 16
 

@@ -53,7 +53,7 @@ class Head(NamedTuple):
 
     method: Method | None
     refusal: bytes = b""
-    """If the call is refused, this is the response's header block, and `method` is None."""
+    """The response's header block if the call is refused; `method` is then None."""
     requires_leader: bool = False
     token: bytes = b""
 

@@ -22,7 +22,7 @@ WAITING_MAX: Final = 1_024
 WAITING_PER_USER_MAX: Final = 256
 
 Run = Callable[[Callable[[], object], Callable[[BaseException | None], None]], None]
-"""A function of this type runs a job in a thread, as `Reactor.offload` does."""
+"""Runs a job in a thread, as `Reactor.offload` does."""
 
 
 class NoThread(Exception):

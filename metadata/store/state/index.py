@@ -29,8 +29,7 @@ class VersionIndex:
     def __init__(self) -> None:
         self.size = 0
         self._bounds = [b""]
-        """The index is split into short sorted tuples (chunks). This has the lower bound of each
-        chunk as an escaped key, so that a binary search finds a key's chunk."""
+        """The lower bound of each chunk, as an escaped key, for a binary search."""
         self._chunks: list[Batch] = [()]
 
     def get(self, name: bytes) -> bytes | None:

@@ -91,7 +91,7 @@ _LEASES, _ANSWERS, _ROWS, _OBJECTS, _AUTH = range(5)
 _LENGTH = Struct(">I")
 _ENTRY_HEAD = Struct(">BBI")
 _FOUR, _FIVE = b"\x84", b"\x85"
-"""A CBOR list of four or five items begins with these bytes."""
+"""The first byte of a CBOR list of four or five items."""
 _ARRAY: Final = 0x9A
 """The first byte of a CBOR list whose length follows in four bytes."""
 
@@ -253,8 +253,8 @@ class StoreMachine:
         snapshot has read or freed a few more megabytes."""
         self._allocated = self._noted = 0
         self.in_steps = False
-        """If this is True, `apply` only starts applying a log entry, and the caller must call
-        `step` until the entry is done. That keeps a large entry from blocking the event loop."""
+        """With True, `apply` only starts an entry, and the caller must call `step` until it is
+        done. That keeps a large entry from blocking the event loop."""
         self._work: Iterator[None] | None = None
         self._restoring = False
 

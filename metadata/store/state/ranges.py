@@ -19,7 +19,7 @@ SORTED_ROWS: Final = 2048
 
 T = TypeVar("T")
 Steps = Generator[None, None, T]
-"""A generator of this type yields between its steps of work, and returns its result."""
+"""Work that yields between its steps, and returns its result."""
 
 
 def finished(steps: Steps[T]) -> T:

@@ -26,11 +26,9 @@ class Versions:
         self.next = 1
         self._chunks: list[Batch] = []
         self._numbers: list[Sequence[int]] = []
-        """The versions of keys are stored in short tuples (chunks). For each chunk, this lists the
-        sequence numbers of the versions in it."""
+        """The sequence numbers of the versions in each chunk."""
         self._firsts = array("Q")
-        """For each chunk (a short tuple of key versions), this has the lowest sequence number that
-        belongs to it, so that a binary search finds a version's chunk."""
+        """The lowest sequence number that belongs to each chunk, for a binary search."""
         self._tail: list[bytes] = []
         """The newest versions, with consecutive numbers. At CHUNK_MAX they become a tuple, and a
         new list begins."""

@@ -110,8 +110,7 @@ class Hello(NamedTuple):
     features: int = 0
     versions: tuple[int, int] = (PROTOCOL_MIN, PROTOCOL_MAX)
     voters: tuple[ReplicaId, ...] = ()
-    """The sender's directory was formatted with these initial voters. The tuple is empty if they
-    are unknown."""
+    """The initial voters with which the sender's directory was formatted; empty if unknown."""
     recovery: str = ""
     """The id of the forced recovery that the sender went through; empty if there was none."""
     abandoned: tuple[ReplicaId, ...] = ()

@@ -103,8 +103,8 @@ class PeerHeartbeat(NamedTuple):
 
     sequence: int
     fresh: bool
-    """If this is true, the receiver first forgets all groups that the sender's heartbeats stood in
-    for, and then starts a new list with `added`."""
+    """True if the receiver must first forget all groups that the sender's heartbeats stood in for,
+    and start a new list with `added`."""
     count: int  # type: ignore[assignment]  # takes the name of tuple.count
     digest: int
     added: list[tuple[int, int]]

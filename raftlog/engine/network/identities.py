@@ -93,8 +93,8 @@ class Identities:
         """The nodes that were refused because copied disks have split the cluster into two
         histories: each one's incarnation, and the time of its last attempt to connect."""
         self._duplicates: dict[int, tuple[int, int]] = {}
-        """For each node with a duplicate process, this has that process's incarnation and the time
-        of its last attempt to connect."""
+        """For each node with a duplicate process: its incarnation, and the time of its last attempt
+        to connect."""
         self._accusers: dict[int, tuple[int, int]] = {}
         """The refused nodes that call this node's data directory an outdated copy: each one's
         incarnation, and the time of its last attempt to connect."""

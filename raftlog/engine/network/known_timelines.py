@@ -28,8 +28,8 @@ SEND_US: Final = 10_000_000
 run on each data directory. Elections and new connections send that at once."""
 _NO_RECORD: Final = b""
 _HEARD_KEY: Final = 1 << 32
-"""The write-ahead log stores the number of each peer's latest group commit in the control record (a
-key and a value) with this key. It is above all node ids, which are the other keys."""
+"""The key of the control record that has each peer's latest group commit. It is above all node ids,
+which are the other keys."""
 _HEARD: Final = Struct(">iqQ")
 """A peer's stored progress: its node id, its incarnation, and the last group commit that it has
 reported as durable."""

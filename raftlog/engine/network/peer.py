@@ -64,18 +64,15 @@ class Peer:
         away."""
         self.sequence = 0
         self.fresh_from = 1
-        """Both nodes keep a list of the Raft groups whose heartbeats are replaced by one heartbeat
-        between the nodes. This is the sequence number of the first such heartbeat since that list
-        was cleared. Replies to older ones do not change the list."""
+        """The sequence number of the first heartbeat since the list of covered groups was cleared.
+        Replies to older ones do not change the list."""
         self.outdated_until = 0
-        """Both nodes keep a list of the Raft groups whose heartbeats are replaced by one heartbeat
-        between the nodes. The peer's report that the lists differ is ignored in replies up to this
-        sequence number: those heartbeats may still have had groups that the peer had already
-        refused, or were sent before the list was repaired."""
+        """The sequence number up to which replies that report differing lists of covered groups are
+        ignored: those heartbeats may still have had groups that the peer had already refused, or
+        were sent before the list was repaired."""
         self.resent = 0
-        """One heartbeat between the two nodes replaces those of many Raft groups, and normally
-        carries only the changes to the list of those groups. The heartbeat with this sequence
-        number last carried, or is about to carry, the whole list."""
+        """The sequence number of the heartbeat that last carried, or is about to carry, the whole
+        list of covered groups instead of its changes."""
         self.acked_us = 0
         self.heard_us = 0
         self.unheard = 0

@@ -44,8 +44,8 @@ class TimelineRun(NamedTuple):
     """One process that has run on a data directory, and the group commits that it wrote."""
 
     started_ms: int
-    """The process started at this wall-clock time. If the clock was set back, this is instead just
-    after the start of the previous process on the same data directory."""
+    """By the wall clock. If that was set back, just after the start of the directory's previous
+    process."""
     incarnation: int
     recovery: int
     """The number of the directory's last forced recovery, or 0 if there was none."""

@@ -62,7 +62,7 @@ class RunHistory:
         self.committed: list[Committed] = [Committed(0, 0, 0)]
         """By index. Index 0 stands for the creation of the group."""
         self._commit_terms = [0]
-        """For each index, this has the term of the leader that committed the entry."""
+        """By index, the term of the leader that committed the entry."""
         self.digests: dict[int, tuple[int, int]] = {0: (0, 0)}
         """By applied index, the (state digest, next offset) of the first replica that reached
         it."""

@@ -75,8 +75,7 @@ class Played:
     """The replayed inputs that had an effect. Each one that delivered a message is updated to name
     the message that it really delivered."""
     traces: list[list[str]] = field(default_factory=list)
-    """For each replayed event, this has the lines that describe its effects. They are filled in
-    only if `play` was called with `tell=True`."""
+    """The lines that describe each event's effects; only with `tell=True`."""
 
 
 class Player(RaftWorld):

@@ -49,14 +49,13 @@ class ScheduleEvent(NamedTuple):
     """The other node: the sender of a message, a newly connected peer, or the target of a
     leadership transfer."""
     message: str = ""
-    """For an input that delivers a message, this is the message formatted as text. When the input
-    is replayed, any message sent with this text can be delivered."""
+    """The delivered message, as text. A replay can deliver any message that was sent with this
+    text."""
     age: int = 0
     """Selects a substitute if a replay never sent the message to deliver: among the sent messages
     of its kind, the one this many before the latest."""
     number: int = 0
-    """For a simulated client's read or write, this is the operation's number, which is printed as
-    in `op5`."""
+    """Of a client's read or write, as in `op5`."""
     group: int = 1
     span: int = 0
     voters: tuple[int, ...] = ()
@@ -65,11 +64,10 @@ class ScheduleEvent(NamedTuple):
     """While it handles this input, the node's Raft core gets these random numbers for its election
     timeouts. Without them it gets the lowest possible ones."""
     step: int = 0
-    """In a `trip` event (a crash in the middle of handling the next input), the process crashes at
-    the crash point with this number, counted through the Raft engine's work on that input."""
+    """For `trip` (a crash while the next input is handled): the number of the crash point, counted
+    through the engine's work on that input."""
     call: int = 0
-    """In a `trip` event (a crash in the middle of handling the next input), the process crashes
-    during the disk call with this number."""
+    """For `trip`: the number of the disk call during which the process crashes."""
     fate: int = 0
     """The seed that decides which unsynced data a crash loses. 0 kills only the process, and loses
     nothing."""

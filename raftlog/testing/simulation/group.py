@@ -41,7 +41,7 @@ class SimGroup:
         self.directories = {i: DirectoryModel(cluster.birth) for i in cluster.by_node.values()}
         self.checker = InvariantChecker(cluster.probes, self.directories)
         self.replicas: dict[ReplicaId, SimReplica] = {}
-        """For each node, this has the replica of its latest successful start."""
+        """The replica of each node's latest successful start."""
         self.offline: set[ReplicaId] = set()
         """Replicas that are out of service for good."""
         self.client_history = OperationHistory()

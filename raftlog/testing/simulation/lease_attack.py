@@ -28,8 +28,8 @@ STEP_US = 500
 """At this interval the fault that tests leader leases checks whether it can take its next step, and
 makes a follower campaign again."""
 LINK_US = (50, 200)
-"""While the fault that tests leader leases runs, packets are delayed by a time in this range. Those
-to the old leader may be delayed further."""
+"""The range of packets' delays during the attack. Those to the old leader may be delayed
+further."""
 ROUND_TRIP_US = 5_000
 """The time to request a vote, make it durable and answer, unless disks are slow."""
 
@@ -52,8 +52,8 @@ class LeaseAttack:
         self._after = after
         self._leader: SimReplica | None = None
         self.undisturbed = False
-        """While this is true, the nemesis starts no other fault, because a restart or a repaired
-        link would spoil the test of the leader's lease."""
+        """True while the nemesis must start no other fault, because a restart or a repaired link
+        would spoil the attack."""
         self._term = 0
         self._end_us = self._lease_us = self._late_us = 0
         self._elected: SimReplica | None = None

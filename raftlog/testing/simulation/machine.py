@@ -17,8 +17,7 @@ OPERATION = Struct(">QB")
 """The header of a command: the id of its operation, and the number of items it adds."""
 _DIGEST = Struct(">I")
 SLICE = 50
-"""The simulated state machine, an append-only list, writes its snapshot in pieces of this many
-items."""
+"""The number of items in each piece of a snapshot."""
 
 
 class SimMachine:

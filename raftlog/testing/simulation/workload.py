@@ -30,8 +30,7 @@ class SimOperation:
     began. A linearizable result cannot be lower."""
     outcome: str = "running"
     end: int = 0
-    """After a successful write this is the offset that follows it; after a successful read, the
-    length of the list that it saw."""
+    """The offset after a successful write, or the length of the list that a successful read saw."""
 
 
 class OperationHistory:
