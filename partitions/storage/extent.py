@@ -25,8 +25,7 @@ from partitions.storage.tables.catalog import CatalogRow
 from raftlog.errors import CorruptLog
 
 Terms = dict[int, tuple[int, int]]
-"""This maps the Raft index of each log entry that may be the first of its term to that entry's
-(term, offset)."""
+"""The (term, offset) of each entry that may be the first of its term, by index."""
 
 
 class Replayed(NamedTuple):

@@ -1,5 +1,4 @@
-"""Wraps the file system for partition logs, to tell errors that concern one partition from those
-that concern the broker.
+"""Wraps the file system to tell errors that concern one partition from those of the broker.
 
 A missing, replaced or unreadable file or directory raises CorruptLog, which takes only that
 partition offline. A wrong owner or mode, or a read-only disk, raises Inaccessible, which has the
@@ -42,10 +41,10 @@ _NOT_AS_LEFT = frozenset(
         errno.ELOOP,
     }
 )
-"""These errors mean that a name is missing or replaced: somebody has changed the directory."""
+"""A name is missing or replaced: somebody has changed the directory."""
 _UNREADABLE = _NOT_AS_LEFT | {errno.EIO}
-"""These errors of a read mean damage to one partition. They include EIO for a bad medium; from a
-write or sync, EIO ends the process."""
+"""Errors of a read that mean damage to one partition. From a write or sync, EIO ends the
+process."""
 
 
 def _raise_if_ours(
@@ -90,8 +89,7 @@ class PartitionFile:
         self._cached_appends = 0
 
     def queue(self, buffers: Sequence[Buffer], offset: int) -> WriteQueue | None:
-        """Queue an append for the file's next sync, which writes it with direct I/O, and return the
-        file's queue of pending writes.
+        """Queue an append for the next sync, which writes it with direct I/O; return the queue.
 
         If the file was read recently, or does not support direct I/O, write through the page cache
         instead, and return None.
@@ -120,8 +118,10 @@ class PartitionFile:
         self._file.truncate(size)
 
     def sync(self) -> None:
-        """Sync the file. Once a sync has failed, every later one raises the same error: two threads
-        may sync a segment, and the kernel reports a lost write to only one of them."""
+        """Sync the file; after one failure, every later sync raises the same error.
+
+        Two threads may sync a segment, and the kernel reports a lost write to only one of them.
+        """
         with self._syncing:
             if self._failure is not None:
                 raise self._failure
@@ -134,8 +134,7 @@ class PartitionFile:
                 raise
 
     def start_write_back(self, end: int) -> None:
-        """Ask the kernel to begin writing the bytes before `end` (see `early_writes`), on any
-        thread."""
+        """Have the kernel begin to write the bytes before `end` (`early_writes`); thread-safe."""
         hint = getattr(self._file, "start_write_back", None)
         if hint is not None:
             hint(end)
@@ -153,8 +152,10 @@ class PartitionFile:
             raise self._unreadable(length, offset, error) from error
 
     def pread_nowait(self, length: int, offset: int) -> bytes | None:
-        """Return the bytes if they are in the page cache, else None. An error also gives None, so
-        that a blocking read decides whether the file is damaged."""
+        """Return the bytes if they are in the page cache, else None.
+
+        An error also gives None, so that a blocking read decides whether the file is damaged.
+        """
         self._cached_appends = CACHED_AFTER_READ
         if self._queue is not None and self._queue.holds(offset + length):
             return None
@@ -189,20 +190,23 @@ class PartitionFileSystem:
         self.volume = partial(volume_of, fs)
         self._late: LateTruncations | None = None
         self.queues: dict[str, WriteQueue] = {}
-        """This has the write queue of each active segment that has had direct writes, by path."""
+        """By path, for each active segment that has had direct writes."""
 
     def finish_writes(self, path: str) -> None:
-        """Block until the queued writes of the file at `path` are done, so that a read through
-        another descriptor sees them. Any thread may call this."""
+        """Block until a file's queued writes are done, so that another descriptor sees them.
+
+        Any thread may call this.
+        """
         queue = self.queues.get(path)
         if queue is not None:
             queue.finish()
 
     @contextmanager
     def truncating_late(self) -> Iterator[None]:
-        """Return a context in which files only appear to be truncated, and are really truncated
-        when it exits; see `late_truncation`. Use it only while the broker starts, before other
-        threads use the files."""
+        """Postpone the real truncation of files until the context exits (`late_truncation`).
+
+        Use it only while the broker starts, before other threads use the files.
+        """
         late = self._late = LateTruncations()
         try:
             yield
@@ -288,8 +292,7 @@ class PartitionFileSystem:
             raise
 
     def sync_directory(self, path: str) -> None:
-        """Sync a directory. If it is missing, raise CorruptLog, which takes only one partition
-        offline, rather than the OSError of a failed sync, which ends the process."""
+        """A missing directory raises CorruptLog, where a failed sync would end the process."""
         try:
             self._fs.sync_directory(path)
         except OSError as error:

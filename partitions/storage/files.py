@@ -29,7 +29,7 @@ from raftlog.seams import File, FileSystem, Reactor
 from raftlog.thresholds import threshold
 
 OPEN_FILES_MAX = 8
-"""This default limit of idle open files is enough for one log. A shared cache needs more."""
+"""The default limit of idle open files: enough for one log, but not for a shared cache."""
 KNOWN_MAX = threshold(16_384, tiny=(8,))
 """The cache remembers this many recently opened paths, and assumes that the event loop can open
 them again without waiting for the disk."""
@@ -37,11 +37,10 @@ them again without waiting for the disk."""
 
 @dataclass(slots=True)
 class FileLimits:
-    """The limits on open files and memory that all logs of a broker share. Any thread may change
-    them at any time."""
+    """Limits on open files and memory that all logs share. Any thread may change them."""
 
     idle: int = OPEN_FILES_MAX
-    """This many unused files stay open for their next use."""
+    """How many unused files stay open for their next use."""
     pinned: int = sys.maxsize
     """Besides the idle files, this many may stay open because they have unsynced writes."""
     segment_bytes: int = sys.maxsize
@@ -115,12 +114,11 @@ class FileCache:
         self.pool = pool
         self.reactor: Reactor | None = None
         self.remover: Remover | None = None
-        """This deletes files on the background thread. It is None until `use_background` is called;
-        deletions then block their caller."""
+        """Deletes files on the background thread. Until `use_background` sets it, deletions
+        block."""
         self.early: EarlyWrites | None = None
         self.remote = remote
-        """This reads from tiered storage. If it is None, records in the object store cannot be
-        read."""
+        """Without it, records in the object store cannot be read."""
         self._nowait = _NoWait(pool)
         self._known: OrderedDict[str, None] = OrderedDict()
         if pool is not None:
@@ -129,11 +127,11 @@ class FileCache:
         self._limits = limits or FileLimits()
         self._open: dict[str, File] = {}
         self._idle: OrderedDict[int, str] = OrderedDict()
-        """These are the paths of the files that may be closed, by `id` of the file, least recently
-        used first."""
+        """The paths of the files that may be closed, by `id` of the file, least recently used
+        first."""
         self._pins: dict[int, _Pin] = {}
         self._closed: dict[str, ClosedWrites] = {}
-        """These are the files with unsynced writes that exceed the limit of open files, by path."""
+        """Files with unsynced writes beyond the limit of open files, by path."""
         self._pinned_open = 0
         self._released: deque[File] = deque()
         self._directories = 0

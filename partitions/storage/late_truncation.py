@@ -21,8 +21,7 @@ class LateTruncations:
 
     def __init__(self) -> None:
         self.ends: dict[str, tuple[int, int]] = {}
-        """This maps the path of each file whose truncation is postponed to the size that it appears
-        to have, and its real size on disk."""
+        """The apparent and the real size of each file whose truncation is postponed, by path."""
         self.is_over = False
 
     def forget(self, path: str) -> None:

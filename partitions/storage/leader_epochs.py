@@ -45,7 +45,6 @@ class TermRuns:
         self._starts: list[int] = []
         self._epochs: tuple[tuple[int, int], ...] | None = None
         self.last_term = position.term
-        """This is the term of the log's last entry."""
 
     def _changed(self) -> None:
         self._epochs = None

@@ -16,15 +16,13 @@ _BIG = sys.byteorder == "big"
 
 
 class IndexPoint(NamedTuple):
-    """A point of the sparse index: the Raft index, offset and byte position at which a batch
-    starts, all relative to the segment's start."""
+    """The Raft index, offset and byte position of a batch, relative to the segment's start."""
 
     index: int  # type: ignore[assignment]  # takes the name of tuple.index
     offset: int
     position: int
     max_before: int
-    """This is the largest timestamp of the segment's batches before `position`; -1 if there are
-    none."""
+    """The largest timestamp of the segment's batches before `position`; -1 if there are none."""
 
 
 START = IndexPoint(0, 0, 0, -1)

@@ -36,7 +36,7 @@ _SEARCH_BYTES = threshold(256 * 1024, tiny=(500,))
 """A search by time yields the event loop after about this many bytes."""
 _FOREVER = 1 << 63
 _FIELDS = Struct(">qiibIxxi").unpack_from
-"""This unpacks a batch's base offset, length, leader epoch, magic, CRC and last offset delta."""
+"""Unpacks a batch's base offset, length, leader epoch, magic, CRC and last offset delta."""
 _LENGTH_MIN = HEADER_BYTES - LENGTH_PREFIX_BYTES
 _start_of = itemgetter(1)
 
@@ -49,8 +49,7 @@ def read_batches(
     end_offset: int,
     at_least_one: bool,
 ) -> Buffer:
-    """Return whole batches of one file, from the first that ends after `offset`, below
-    `end_offset`.
+    """Return whole batches of one file, from the one that has `offset`, below `end_offset`.
 
     Every batch is checked, because a consumer must not get corrupt data. The result has at most
     _BATCHES_MAX batches, even if they are small.
@@ -77,8 +76,7 @@ def read_file(
     end_offset: int,
     at_least_one: bool,
 ) -> Buffer | None:
-    """Return checked batches of one file from `offset` on, within `max_bytes` and below
-    `end_offset`. Return None if the file has no batch from `offset` on."""
+    """Like `read_batches` for one file; None if it has no batch from `offset` on."""
     if offset >= segment.end_offset or not segment.size:
         return None
     stop = segment.position_of(end_offset)
@@ -106,8 +104,7 @@ def read_file(
 
 
 def _first_read(segment: BatchFile, position: int, stop: int, max_bytes: int) -> int:
-    """Return how many bytes to read at `position`, which is shortly before the first wanted
-    batch."""
+    """Return how many bytes to read at `position`, shortly before the first wanted batch."""
     wanted = max(max_bytes, HEADER_BYTES) + _SKIP_BYTES
     if _EXACT_BYTES < wanted < stop - position:
         whole = segment.start_before(position + wanted) - position
@@ -122,8 +119,10 @@ def check_batches(
     file_position: FilePosition,
     max_bytes: int,
 ) -> Buffer:
-    """Read and check the whole batches within `max_bytes` of `file_position`, where a batch starts.
-    The result is empty if that first batch is larger."""
+    """Read and check the whole batches within `max_bytes` of `file_position`, a batch's start.
+
+    The result is empty if the first batch is larger.
+    """
     data = segment.read(
         min(max_bytes, segment.size - file_position.position), file_position.position
     )
@@ -181,8 +180,7 @@ def _extent(
 
 
 def epoch_at(epochs: Sequence[tuple[int, int]], offset: int) -> tuple[int, int]:
-    """Return the leader epoch of the batch at `offset`, and the offset where the next epoch
-    starts."""
+    """Return the leader epoch at `offset`, and the offset where the next epoch starts."""
     at = bisect_right(epochs, offset, key=_start_of)
     return epochs[max(0, at - 1)][0], epochs[at][1] if at < len(epochs) else _FOREVER
 
@@ -202,17 +200,18 @@ def aborted_transactions(
 
 
 def may_have_aborted(segments: Sequence[Segment], low: int) -> bool:
-    """Return False if certainly no aborted transaction has records from offset `low` on. This
-    reads nothing. `segments` are the sealed segments with aborted transactions, and the active
-    segment."""
+    """Return False if certainly no aborted transaction has records from offset `low` on.
+
+    Nothing is read. `segments` are the sealed segments with aborted transactions, and the active
+    segment.
+    """
     if segments[-1].tables.has_aborted:
         return True
     return low < segments[-1].base and segments[0].base < segments[-1].base
 
 
 class TimeSearch:
-    """Remembers the progress of a look-up by time, so that a retry after WouldBlock continues
-    there.
+    """The progress of a look-up by time, so that a retry after WouldBlock continues there.
 
     A look-up may have to pass a whole segment, if the index only knows a later timestamp of a
     deleted record. Progress is kept as offsets, so it stays valid if the files are replaced.
@@ -224,8 +223,7 @@ class TimeSearch:
         self.begin(-1, -1)
 
     def begin(self, low: int, high: int) -> None:
-        """Reset this object for a new search for the largest timestamp at offsets `low` to `high` -
-        1."""
+        """Begin a search for the largest timestamp at offsets `low` to `high` - 1."""
         self.low, self.high = low, high
         self.scanned, self.latest = low, -1
         """In a search for the largest timestamp, the records below offset `scanned` have been
@@ -236,8 +234,7 @@ class TimeSearch:
         self.misleading = self._bytes = 0
 
     def count(self, segment: BatchFile, header: BatchHeader) -> None:
-        """Count the bytes of a batch that a search by time has examined. After every _SEARCH_BYTES,
-        raise WouldBlock, so that the event loop can do other work before the search continues."""
+        """Count an examined batch; every _SEARCH_BYTES, yield the loop by raising WouldBlock."""
         self._bytes += min(header.size, CHUNK_BYTES)
         if self._bytes >= _SEARCH_BYTES:
             self._bytes = 0
@@ -247,8 +244,7 @@ class TimeSearch:
 def find_time(
     segments: Iterable[BatchFile], timestamp_ms: int, low: int, search: TimeSearch
 ) -> tuple[int, int] | None:
-    """Return the timestamp and offset of the first record at or after `timestamp_ms`, from offset
-    `low` on; None if there is none.
+    """Return (timestamp, offset) of the first record from `low` on at or after `timestamp_ms`.
 
     Only batches whose header has a large enough timestamp are decoded, usually one. If clients have
     written headers with later times than those of the records, the result is the start of a batch.
@@ -283,8 +279,7 @@ def find_time(
 def latest_time(
     segments: Sequence[BatchFile], low: int, high: int, search: TimeSearch
 ) -> tuple[int, int] | None:
-    """Return the timestamp and offset of the first record with the largest timestamp at offsets
-    `low` to `high` - 1.
+    """Return (timestamp, offset) of the first of the latest records from `low` to `high` - 1.
 
     `high` is the start of a batch, or the log's end. Headers of at most two segments are scanned.
     """
@@ -308,8 +303,7 @@ def latest_time(
 
 
 def _scan_part(segment: BatchFile, search: TimeSearch) -> None:
-    """Update `search` with the largest timestamp in a segment that is only partly in the searched
-    range of offsets.
+    """Update `search` from a segment that lies only partly in its range of offsets.
 
     Few batches have to be read, because each point of the sparse index has the largest timestamp
     before it. That belongs to a record in the range, unless a record before the range is as late.
@@ -333,8 +327,7 @@ def _scan_part(segment: BatchFile, search: TimeSearch) -> None:
 
 
 def _scan_batch(segment: BatchFile, position: int, header: BatchHeader, search: TimeSearch) -> int:
-    """Update a search for the largest timestamp with those of a batch's records that are in its
-    range of offsets. Return the largest timestamp of the whole batch."""
+    """Update `search` from the records in its range; return the whole batch's latest time."""
     low = search.scanned
     latest = wanted = segment.latest_of(position, header)
     if header.next_offset > low:

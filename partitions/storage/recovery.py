@@ -60,8 +60,7 @@ _UNFINISHED = (f"{MANIFEST_NAME}.", f"{RECENT_NAME}.", f"{CATALOG_NAME}.")
 
 @dataclass(slots=True)
 class Loaded:
-    """The state that creating or opening a log's directory yields, from which a PartitionLog is
-    built."""
+    """What creating or opening a log's directory yields, to build a `PartitionLog` from."""
 
     birth: tuple[int, int]
     meta: SnapshotMeta
@@ -75,8 +74,7 @@ class Loaded:
     superseded: bool = False
     compacted: list[CompactedFile] = field(default_factory=list)
     catalog: Catalog | None = None
-    """This is the log's loaded `log.catalog`, the summary of its segments' metadata. It is None for
-    a log that was just created, which has no summaries yet."""
+    """None for a log that was just created."""
     tier: Tier = NO_TIER
     tabled: Sequence[Segment] = ()
     """The segments that have a `.producers` file."""

@@ -41,8 +41,8 @@ class UnusedFiles:
     def __init__(self, paths: Sequence[str]) -> None:
         self.paths = paths
         self.may_go = False
-        """This is set once a `log.snapshot` that excludes these files is durable. Until then a
-        restart needs them, so they must not be deleted."""
+        """Set once a `log.snapshot` without these files is durable. Until then a restart needs
+        them."""
 
     def remove(self, fs: FileSystem) -> Iterator[None]:
         """Delete one file in each iteration, or none unless `may_go` is set. This blocks."""

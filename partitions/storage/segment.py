@@ -70,7 +70,7 @@ class BatchFile(ABC):
     )
 
     has_gaps: ClassVar[bool]
-    """This is true if offsets may be missing between batches, as after a compaction."""
+    """Whether offsets may be missing between batches, as after a compaction."""
 
     def __init__(self, files: FileCache, log_path: str, base: int) -> None:
         self.files = files
@@ -224,12 +224,10 @@ class Segment(BatchFile):
         self.first_timestamp = -1
         """`segment.ms` counts from this timestamp of the first batch; -1 if there is none."""
         self.seen_ms = -1
-        """This is when the broker first saw a batch in the segment, or -1. If the first batch has
-        no timestamp, `segment.ms` counts from this time instead."""
+        """When the broker first saw a batch in the segment, or -1. `segment.ms` counts from here if
+        the first batch has no timestamp."""
         self.times_saved = False
-        """This is true if the segment's `.raft` file has a TIMES record, which confirms that the
-        index has the records' real timestamps. A restart then need not check the batches for that
-        (`time_check`)."""
+        """Whether the sidecar has a TIMES record, so that a restart needs no `time_check`."""
         self.next_point = 0
         """The first batch from this byte position on gets the next entry in the sparse index."""
         self.reset_tail(self.first_index, FilePosition(0, self.base))

@@ -49,30 +49,27 @@ START, ZERO, TERM, POINTS, TRUNCATE, SEAL, ABORTED, TIMES = range(1, 9)
 
 
 class Start(NamedTuple):
-    """The first record of a segment's `.raft` file. It identifies the log, and has the offset, Raft
-    index and term at which the segment begins."""
+    """A sidecar's first record: the log's identity, and where the segment begins."""
 
     birth: tuple[int, int]
-    """This identifies the log: it is the Raft (index, term) at which the log was created, or
-    installed from a snapshot."""
+    """The log's identity: the (index, term) at which it was created, or installed from a
+    snapshot."""
     base: int
     previous_index: int
     previous_term: int
     configuration: bytes
-    """This is the encoded Raft configuration that is in force at the segment's start."""
+    """The encoded Raft configuration in force at the segment's start."""
 
 
 class ZeroEntry(NamedTuple):
-    """A Raft entry that has no Kafka records and takes no offsets, such as a move of the log start
-    or a configuration. It is stored in the segment's `.raft` file, not among the batches."""
+    """An entry without offsets, such as a trim or a configuration, which only the sidecar has."""
 
     index: int  # type: ignore[assignment]  # takes the name of tuple.index
     term: int
     kind: EntryKind
     base: int
     position: int
-    """This Raft entry has no bytes in the segment's `.log` file. The batch that follows it starts
-    at this byte position there."""
+    """The byte position in the `.log` file of the batch that follows the entry."""
     payload: bytes
 
 
@@ -123,8 +120,8 @@ class Times(NamedTuple):
 
     max_timestamp: int
     max_before: bytes
-    """This has, for each point of the sparse index, the corrected largest timestamp before it;
-    empty if none needed a correction."""
+    """For each point of the index, the corrected largest timestamp before it; empty if none needed
+    a correction."""
 
 
 Record = Start | ZeroEntry | Term | Points | Truncate | Seal | Aborted | Times

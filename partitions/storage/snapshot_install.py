@@ -45,21 +45,18 @@ class SnapshotReceiver:
         self._generation = part.new_generation()
         self._received = 0
         self._data = bytearray()
-        """This buffers the part of the snapshot that has not arrived completely yet: first the
-        manifest, and then each page of its list of remote segments."""
+        """The part that is still arriving: first the manifest, then each page of remote
+        segments."""
         self._lengths: tuple[int, ...] = ()
         self._pages: list[RemoteIndexPage] = []
         self._manifest: SnapshotManifest | None = None
-        """This is the received snapshot's manifest (the contents of `log.snapshot`), without its
-        producers and transactions, which are decoded later."""
+        """The received manifest without its producers and transactions, which are decoded later."""
         self._frame = b""
-        """This is the received snapshot's manifest (the contents of `log.snapshot`) in encoded
-        form. It is kept until the producers and transactions in it are decoded."""
+        """The encoded manifest, kept until its producers and transactions are decoded."""
         self._files: FileReceiver
         self._paths: set[str] = set()
         self._own: SnapshotManifest | None = None
-        """This is the manifest (the contents of `log.snapshot`) for the log that replaces the local
-        one; None until `install_job` has been called."""
+        """The manifest of the log that replaces the local one; None before `install_job`."""
 
     def write(self, cursor: int, data: bytes) -> int:
         """Receive the snapshot's bytes `data`, which begin at its byte position `cursor`. Return

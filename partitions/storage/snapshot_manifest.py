@@ -51,9 +51,8 @@ from raftlog.untrusted_cbor import InvalidCbor, decode_stored
 MANIFEST_NAME = "log.snapshot"
 RECENT_NAME = "log.producers"
 FORMER_NAME = f"{RECENT_NAME}.old"
-"""This file keeps the previous `log.producers`. A restart truncates the log to its last durable
-checkpoint, so the newer file may be ahead of the log, and unusable. Earlier releases delete this
-file as a temporary one."""
+"""The previous `log.producers`. A restart truncates the log to its checkpoint, so the newer file
+may be ahead of the log, and unusable. Earlier releases delete this file as a temporary one."""
 MANIFEST_BYTES_MAX = 64 * 1024 * 1024
 _MANIFEST_MAGIC = b"QSnap\x00\x00"
 _PRODUCERS_MAGIC = b"QProd\x00\x00"
@@ -131,15 +130,15 @@ class SnapshotManifest(NamedTuple):
     """The contents of `log.snapshot`, which describes a log before its first segment."""
 
     birth: tuple[int, int]
-    """This identifies the log: it is the Raft (index, term) at which the log was created, or
-    installed from a snapshot."""
+    """The log's identity: the (index, term) at which it was created, or installed from a
+    snapshot."""
     meta: SnapshotMeta
     log_start: int
     epochs: tuple[tuple[int, int], ...]
-    """These are the (leader epoch, start offset) pairs up to the snapshot's position."""
+    """The (leader epoch, start offset) pairs up to the snapshot's position."""
     states: StatesSnapshot
     segments: tuple[CompactedSegment, ...] = ()
-    """These compacted files hold the records from the log's start to the snapshot's position."""
+    """The files with the records from the log's start to the snapshot's position."""
     tier: Tier = NO_TIER
 
 

@@ -168,9 +168,9 @@ class SyncState:
         """`_manifests` counts the sync jobs that were created to write `log.snapshot`, and
         `_manifests_done` those of them that have finished."""
         self._has_failed_manifest = False
-        """This is true once a sync job could not write `log.snapshot`, because a batch is damaged.
-        Later jobs then do not update `log.catalog`: the update would drop entries about tiered
-        storage whose effect was never saved."""
+        """Whether a damaged batch has kept a job from writing `log.snapshot`. Later jobs then leave
+        `log.catalog` alone: an update would drop entries about tiered storage whose effect was
+        never saved."""
         self._catalog: Callable[[], None] | None = None
         self.created, self.durably_created = 1, 0
         """`created` counts the files that this log has created, and `durably_created` how many of

@@ -1,9 +1,10 @@
-"""Corrects a file's index where batch headers understate their records' timestamps.
+"""Corrects a file's time index where batch headers understate their records' timestamps.
 
 Some producers leave the largest timestamp in a batch's header unset (`hides_time`). Before feature
-level 5, brokers stored such batches as they were, and indexed them by that header. So retention
-does not delete a file by age that was there at the broker's start, until this check has read its
-headers. From level 5 on, the result is saved in a segment's `.raft` file.
+level 5, brokers indexed such batches by that header, so a file can look older than it is, and
+retention would delete it too early. A file that was there at the broker's start is therefore not
+deleted by age until this check has read it. From level 5 on, the result is saved in the segment's
+sidecar, and later starts skip the check.
 """
 
 from __future__ import annotations
@@ -21,22 +22,18 @@ STEP_RECORDS = threshold(20_000, tiny=(2,))
 
 
 class TimeCheck:
-    """Finds the records in one file whose timestamps are later than their batch headers say, and
-    corrects the index. It works in steps: `read` on a storage thread, then `apply` on the event
-    loop."""
+    """The check of one file, in steps: `read` on a storage thread, then `apply` on the loop."""
 
     def __init__(self, file: BatchFile) -> None:
         self.file = file
         self._end = file.unchecked_bytes
         self._position = self._reached = 0
         self._latest = -1
-        """This is the largest record timestamp so far in those batches whose header does not state
-        it, and which therefore had to be decoded."""
+        """The largest timestamp so far in the batches that had to be decoded."""
         self._is_wrong = False
-        """This is true once a record was found that is later than its batch's header claims."""
+        """Whether a record was found that is later than its batch's header claims."""
         self._found = [(0, -1)]
-        """This has a (byte position, timestamp) pair for each batch that has raised the largest
-        timestamp found so far, since the file's index was last corrected."""
+        """The (byte position, timestamp) of each batch that has raised `_latest` since `apply`."""
 
     @property
     def is_over(self) -> bool:
@@ -44,8 +41,7 @@ class TimeCheck:
         return self.file.unchecked_bytes != self._end or not self._end
 
     def read(self) -> None:
-        """Read the file's next batches, and note records whose timestamps are later than their
-        headers say. Raises OSError, and CorruptLog if the file is gone."""
+        """Examine the file's next batches. Raises OSError, and CorruptLog if the file is gone."""
         handle = self.file.files.fs.open(self.file.log_path)
         try:
             self._reached = self._read(handle, self._position)
@@ -53,8 +49,7 @@ class TimeCheck:
             handle.close()
 
     def _read(self, handle: File, begin: int) -> int:
-        """Examine the timestamps of the next batches from byte `begin` on, and return the position
-        after them. Damage just ends the check: it is reported when the batch is served."""
+        """Return the position reached. Damage just ends the check: serving the batch reports it."""
         data = handle.pread(min(STEP_BYTES, self._end - begin), begin)
         at = records = 0
         while at + HEADER_BYTES <= len(data) and records < STEP_RECORDS:
@@ -73,8 +68,10 @@ class TimeCheck:
         return begin + at if at else self._end
 
     def apply(self) -> None:
-        """Correct the file's index with the timestamps that `read` has found. This may have to read
-        the segment's `.raft` file, and raise WouldBlock, but only before it changes anything."""
+        """Correct the file's index with the timestamps that `read` has found.
+
+        Reading the sidecar may raise WouldBlock, but only before anything is changed.
+        """
         if self.is_over:
             return
         file, is_last = self.file, self._reached >= self._end

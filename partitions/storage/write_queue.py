@@ -39,8 +39,8 @@ class WriteQueue:
         self.start = self.end = 0
         """The file's bytes from `start` to `end` are still in the queue."""
         self._changing = Lock()
-        """This lock guards the queue. It is never held during a direct write, so the event loop may
-        take it."""
+        """Guards the queue. It is never held during a direct write, so the event loop may take
+        it."""
         self._writing = Lock()
         self._failure: OSError | None = None
 

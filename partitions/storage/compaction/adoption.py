@@ -21,10 +21,10 @@ class Compactable(NamedTuple):
     clean_bytes: int
     dirty_bytes: int
     oldest_ms: int
-    """This is the earliest first timestamp of a dirty segment; -1 if there is none."""
+    """The earliest first timestamp of a dirty segment; -1 if there is none."""
     is_blocked: bool = False
-    """This is true if the oldest segment that the compaction leaves out is committed, but has
-    records that are too young to compact or that are not below the last stable offset."""
+    """Whether the oldest segment that is left out is committed, but has records that are too young
+    to compact or not below the last stable offset."""
 
 
 class _Selected(NamedTuple):

@@ -75,7 +75,7 @@ class _Rounds:
         self, fs: FileSystem, job: CompactionJob, sleep: Callable[[float], object]
     ) -> None:
         self.result: CompactionResult | None = None
-        """This is the compaction's outcome; None until it has finished."""
+        """None until the compaction has finished."""
         self._fs = PartitionFileSystem(fs)
         self._job = job
         self._sources, self._dirty_from = job.sources, job.dirty_from

@@ -45,8 +45,8 @@ class CompactedFile(BatchFile):
         self.size = segment.size
         self.max_timestamp = segment.max_timestamp
         self.hides_times = False
-        """This is true if a `TimeCheck` has found records in the file whose timestamps are later
-        than its index says, so that look-ups by time may miss them."""
+        """Whether a `TimeCheck` has found records that are later than the index says, so that
+        look-ups by time may miss them."""
 
     @property
     def file(self) -> File:
@@ -77,7 +77,7 @@ class CompactedFile(BatchFile):
 
     @property
     def source(self) -> CompactionSource:
-        """This file's path, offsets and size, as input for the next compaction."""
+        """The file as input for the next compaction."""
         return CompactionSource(self.log_path, self.base, self.end_offset, self.size)
 
     def all_paths(self) -> tuple[str, str]:

@@ -59,7 +59,7 @@ class CompactionFilter:
         self, latest: LatestPositions, aborted: AbortedTransactions, horizon: Horizon
     ) -> None:
         self.unreadable = 0
-        """This counts the batches that could not be decoded, which are kept unchanged."""
+        """The number of batches that could not be decoded, and are kept unchanged."""
         self._latest = latest
         self._aborted = aborted
         self._open = OpenTransactions()

@@ -59,9 +59,9 @@ class IndexBuilder:
     def __init__(self, base: int) -> None:
         """`base` is the base offset of the compacted file."""
         self.size = 0
-        """This is the total size of the batches that were added."""
+        """The bytes of the batches added so far."""
         self.max_timestamp = -1
-        """This is the largest timestamp of the batches that were added; -1 if there is none."""
+        """-1 while there is no batch."""
         self._base = base
         self._points = SparseIndex()
         self._next = INTERVAL_BYTES

@@ -17,8 +17,7 @@ class CompactionSource(NamedTuple):
 
 
 class CompactionJob(NamedTuple):
-    """The request to compact a log from its start to the end of the last of `sources`, which are
-    ordered oldest first."""
+    """A request to compact a log from its start to the end of `sources`, which are oldest first."""
 
     directory: str
     """The new files are written to this directory, which is the partition's."""
@@ -26,9 +25,9 @@ class CompactionJob(NamedTuple):
     dirty_from: int
     """Records below this offset were compacted before, so they have each key at most once."""
     aborted: tuple[AbortedTransaction, ...]
-    """These are the aborted transactions with records in the sources; all others are committed."""
+    """The aborted transactions with records in the sources; all others are committed."""
     generation: int
-    """This number makes the names of the new files unique in the directory."""
+    """A number that makes the names of the new files unique in the directory."""
     now_ms: int
     delete_retention_ms: int
     """Tombstones and markers are kept this long after their first compaction
@@ -52,14 +51,13 @@ class CompactedSegment(NamedTuple):
     """
 
     name: str
-    """This is the file's name in the partition's directory: `<base offset>.<generation>.log`, where
-    the generation is a unique number of the compaction that wrote it."""
+    """`<base offset>.<generation>.log`, in the partition's directory."""
     base: int
     end: int
     """The next file begins at this offset, which is at most `config.SPAN_MAX` above `base`."""
     size: int
     max_timestamp: int
-    """This is the largest timestamp of the file's records; -1 if it has none."""
+    """-1 if the file has no records."""
 
 
 class CompactionResult(NamedTuple):
@@ -73,8 +71,8 @@ class CompactionResult(NamedTuple):
     records_read: int
     records_kept: int
     unreadable_batches: int = 0
-    """This counts the batches that could not be decoded, and were kept unchanged. They date from
-    before compaction was enabled for the topic."""
+    """Batches that could not be decoded, and were kept unchanged. They date from before compaction
+    was enabled for the topic."""
 
 
 class CompactionFailure(NamedTuple):
@@ -82,5 +80,4 @@ class CompactionFailure(NamedTuple):
 
     reason: str
     is_corrupt: bool
-    """This is true if a source file has changed since it was written; the replica must then not
-    vote."""
+    """Whether a source file has changed since it was written; the replica must then not vote."""

@@ -32,13 +32,12 @@ class LatestPositions:
         self._start = start
         self._positions: dict[bytes | None, int] = {None: _NEVER}
         self._unreadable: list[int] = []
-        """These are the base offsets of the batches that could not be decoded. Compaction keeps
-        those, and does not know their keys."""
+        """Base offsets of the batches that could not be decoded. They are kept, and their keys are
+        unknown."""
         self._key_bytes = 0
         self._sorted = array("q")
         self.get = self._positions.get
-        """This looks up where the latest record with a key is: its batch's base offset plus its
-        number in the batch. Records without a key always count as superseded."""
+        """Looks up a key's last position. Records without a key always count as superseded."""
 
     def read(self, batches: Iterable[tuple[BatchHeader, Buffer]], bytes_max: int) -> bool:
         """Add the keys of these batches. Return False if they need more than `bytes_max` of memory;

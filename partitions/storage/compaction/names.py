@@ -10,7 +10,7 @@ from partitions.storage.config import SEGMENT_BYTES_MAX, SPAN_MAX, segment_name
 
 _NAME = re.compile(r"(\d{20})\.(\d+)\.log")
 _ANY_NAME = re.compile(r"\d{20}\.(\d+)(\.\d+)?\.(log|index)")
-"""This matches compacted files and their indexes, also those of an unfinished compaction."""
+"""Compacted files and their indexes, also those of an unfinished compaction."""
 
 
 def compacted_name(base: int, generation: int | str) -> str:

@@ -40,28 +40,25 @@ class CompactedPart:
         others. `generation` is the last number that was used to make their names unique."""
         self._use(found)
         self.stream: SnapshotStream | None = None
-        """This is the snapshot that followers are receiving, if any. Its files must not be
-        deleted."""
+        """The snapshot that followers are receiving, whose files must not be deleted."""
         self._cache = files
         self._path = path
         self._garbage: list[str] = []
-        """These are the paths of files that are no longer needed, and wait to be deleted."""
+        """Paths that wait to be deleted."""
         listed = [generation_of(each.segment.name) or 0 for each in found]
         self.generation = max([generation, *listed])
         """Each compaction or received snapshot puts a new number, its generation, in the names of
         its files, so that no name is used twice. This is the highest one so far."""
         self._running = -1
-        """This is the number (`CompactionJob.generation`) of the running compaction, whose result
-        alone is accepted; -1 if none is running."""
+        """The generation of the running compaction, whose result alone is accepted; -1 for none."""
 
     def _use(self, files: Sequence[CompactedFile]) -> None:
         self.files = list(files)
-        """These are the compacted files in use, oldest first, without gaps between their
-        offsets."""
+        """Oldest first, without gaps between their offsets."""
         self.size_bytes = sum([each.size for each in files])
-        """This is the total size of the compacted files, without their indexes."""
+        """Without the indexes."""
         self.sources: tuple[CompactionSource, ...] = tuple([each.source for each in files])
-        """These describe the compacted files as input for the next compaction."""
+        """The files as input for the next compaction."""
 
     @property
     def segments(self) -> tuple[CompactedSegment, ...]:

@@ -31,8 +31,8 @@ from raftlog.seams import FileSystem
 
 NO_FSYNC = "--no-fsync"
 LOWEST_PRIORITY = 19
-"""This nice value also gives the lowest disk priority above the idle class. Idle would be too low:
-the write-ahead log's syncs may have to wait for writes of this process."""
+"""The nice value, which also gives the lowest disk priority above the idle class. Idle would be too
+low: the write-ahead log's syncs may have to wait for writes of this process."""
 
 
 def main(arguments: list[str]) -> None:

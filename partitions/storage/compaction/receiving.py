@@ -39,7 +39,7 @@ class FileReceiver:
         self._write = write
         self._generation = generation
         self._missing = list(reversed(segments))
-        """These are the files that are not complete yet, in reverse order."""
+        """The files that are not complete yet, in reverse order."""
         self._epochs = epochs
         self._complete: list[CompactedSegment] = []
         self._start()
@@ -96,15 +96,15 @@ class _Batches:
 
     def __init__(self, segment: CompactedSegment, epochs: Sequence[tuple[int, int]]) -> None:
         self.received = 0
-        """This counts the bytes of the file that have arrived."""
+        """In bytes."""
         self.index = IndexBuilder(segment.base)
         self._segment = segment
         self._epochs = epochs
         self.end = segment.base
-        """This is the offset after the last complete batch."""
+        """The offset after the last complete batch."""
         self._head = b""
         self._header: BatchHeader | None = None
-        """This is the header of the batch that has arrived only in part, if any."""
+        """The header of the batch that has arrived only in part, if any."""
         self._crc = 0
 
     def add(self, data: memoryview) -> None:

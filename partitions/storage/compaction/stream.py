@@ -29,7 +29,7 @@ class SnapshotStream:
     ) -> None:
         self.meta = meta
         self.paths = frozenset(path for each in files for path in each.all_paths())
-        """These files must not be deleted while the stream is in use."""
+        """Files that must not be deleted while the stream is in use."""
         self._manifest = manifest
         self._starts = [0, *accumulate(map(len, manifest))]
         """The snapshot begins with the contents of `log.snapshot`, which are held in several

@@ -38,7 +38,7 @@ class CompactionWriter:
         self._segment_bytes = segment_bytes
         self._segments: list[CompactedSegment] = []
         self._paths: list[str] = []
-        """These are the paths of all files that this writer has created."""
+        """All files created so far."""
         self._file: File | None = None
         self._buffer = bytearray()
 

@@ -122,27 +122,26 @@ class PartitionLog:
     )
 
     def __init__(self, files: FileCache, path: str, config: LogConfig, loaded: Loaded) -> None:
-        """Do not call this directly: use `create` or `open`."""
+        """Use `create` or `open`."""
         self.path = path
         self.config = config
         self.files = files
         self.sync = SyncState(files, path)
         self.index_bytes: Callable[[], int] | None = None
-        """For a delay topic, this returns the size of its index of delayed records. If it is set,
-        that index and the control entries count towards the log's size."""
+        """For a delay topic, returns the size of its index of delayed records. That index and the
+        control entries then count towards the log's size."""
         self._rolled_ms = 0
-        """This is when the active segment was last rolled for its age without an append
-        (`roll_after`)."""
+        """When `roll_after` last rolled the active segment."""
         self._adopt(loaded, 0)
 
     def _adopt(self, loaded: Loaded, generation: int) -> None:
         self.superseded = loaded.superseded
-        """This is true if a leader's snapshot has replaced the log since the checkpoint from which
-        it was opened. The write-ahead log's records of this Raft group from before that snapshot
-        must be ignored."""
+        """Whether a leader's snapshot has replaced the log since the checkpoint from which it was
+        opened. The group's records in the write-ahead log from before that snapshot must be
+        ignored."""
         self.birth = loaded.birth
-        """This identifies the log's files: it is the Raft (index, term) at which the log was
-        created, or last replaced by a snapshot."""
+        """The identity of the log's files: the (index, term) at which it was created, or last
+        replaced by a snapshot."""
         self.catalog = loaded.catalog or Catalog(self.files, self.path, loaded.birth)
         self._meta = loaded.meta
         self._segments = loaded.segments
@@ -150,26 +149,23 @@ class PartitionLog:
         self.log_start_offset = loaded.log_start
         self.tier = loaded.tier
         self._tier_saved = self._tier_unsaved = 0
-        """`_tier_saved` is the Raft index of the last entry about tiered storage whose effect was
-        saved in `log.snapshot`. `_tier_unsaved` counts such entries that were applied since."""
+        """The index of the last entry about tiered storage whose effect `log.snapshot` has, and the
+        number of such entries applied since."""
         self.states = loaded.states
         self.producers = loaded.states.producers
         self.transactions = loaded.states.transactions
         self.compacted = CompactedPart(self.files, self.path, loaded.compacted, generation)
         self._receiver: SnapshotReceiver | None = None
-        """This receives a leader's snapshot until it is installed."""
         self._aborted: tuple[int, int, list[AbortedTransaction]] | None = None
-        """If a search for aborted transactions (`aborted_between`) had to wait for the disk, this
-        keeps its range of offsets and its results so far, so that its retry can continue."""
+        """The range and the results so far of an `aborted_between` that raised WouldBlock."""
         self._garbage: list[Segment] = []
         self._leaving: list[Source] = []
-        """These segments have left the log, and pending sync jobs will delete them. Until such a
-        job has saved the producers' state in `log.snapshot`, rebuilding that state may still need
-        their batches."""
+        """Dropped segments that pending sync jobs will delete. Until such a job has saved the
+        producers' state in `log.snapshot`, rebuilding that state may still need their batches."""
         self._manifest: list[bytes] | None = None
         self._scan: StatesScan | None = None
-        """This is the latest rebuild of the producers' state at an earlier offset. It is kept, so
-        that a retry after WouldBlock can continue it, until the log is truncated or loses files."""
+        """The latest rebuild of the producers' state at an earlier offset, which a retry after
+        WouldBlock continues. It is kept until the log is truncated or loses files."""
         self._segment_producers = SegmentProducers(loaded.segments, loaded.tabled)
         self.trim_check: StatesScan | None = None
         """The scan that must succeed before trimmed segments can leave the log; see `apply_trim`.
@@ -177,8 +173,8 @@ class PartitionLog:
         self._committed_index = 0
         self._unsaved_from = self._segments[-1].first_index
         self._unsaved_bytes = self._segments[-1].size
-        """The producers' state that was last saved in `log.producers` does not cover the entries
-        from index `_unsaved_from` on, which have `_unsaved_bytes` of batches."""
+        """What `log.producers` does not cover: the entries from `_unsaved_from` on, which have
+        `_unsaved_bytes` of batches."""
         self._summarize()
         for segment in loaded.unsynced:
             self.sync.touch(segment.raft_path)
@@ -192,16 +188,17 @@ class PartitionLog:
         ]
 
     def _summarize(self) -> None:
-        """Compute the log's cached totals over its segments, so that requests and periodic checks
-        need not iterate over all of them. Rolls and trims only update these totals."""
+        """Compute the totals that spare requests a walk over all segments.
+
+        Rolls and trims only update them.
+        """
         sealed = self._segments[:-1]
         self._sealed_bytes = sum([segment.size for segment in sealed])
         self._with_aborted = [segment for segment in sealed if segment.tables.has_aborted]
-        """This lists the sealed segments that have aborted transactions, and then the active
-        segment."""
+        """The sealed segments with aborted transactions, and then the active segment."""
         self._with_aborted += self._segments[-1:]
         self._side_bytes = sum([segment.side_size for segment in self._segments])
-        """This is the size of all segments' `.raft` files."""
+        """The size of all sidecars."""
         self._times = SegmentTimes(self._segments)
         self._dirty = DirtySegments()
 
@@ -216,8 +213,7 @@ class PartitionLog:
         files: FileCache | None = None,
         restored_start: int | None = None,
     ) -> Self:
-        """Create an empty log that begins after the position of `snapshot`. Existing files at
-        `path` are removed.
+        """Create an empty log that begins after `snapshot`, removing any files at `path`.
 
         Nothing is synced: until the first `sync_job` has run (it also syncs the directory and its
         parent) the write-ahead log must be able to create the log again.
@@ -243,6 +239,7 @@ class PartitionLog:
         restored_start: int | None = None,
     ) -> Self:
         """Open an existing log, and truncate it to the last entry that is known to be durable.
+
         Raises CorruptLog, which names the damaged file.
 
         That entry is the one of the log's `checkpoint` or `trusted_index`, whichever is lower; the
@@ -298,8 +295,10 @@ class PartitionLog:
     @only_reads
     def _bytes_beside(self, file: BatchFile) -> int:
         """Return the bytes besides its batches with which a file counts towards the log's size.
-        Only a delay topic's segment has any: its `.raft` file, and for the last segment also the
-        index of delayed records."""
+
+        Only a delay topic's segment has any: its sidecar, and for the last segment also the index
+        of delayed records.
+        """
         if self.index_bytes is None or not isinstance(file, Segment):
             return 0
         return file.side_size + (self.index_bytes() if file is self._segments[-1] else 0)
@@ -307,8 +306,7 @@ class PartitionLog:
     @property
     @only_reads
     def local_start_offset(self) -> int:
-        """The first offset that is read from this disk. Records from the log start up to it are
-        only in the object store."""
+        """The first offset that is read from this disk; earlier ones are in the object store."""
         first = self.compacted.files[0] if self.compacted.files else self._segments[0]
         return max(self.log_start_offset, min(first.base, self.tier.reach))
 
@@ -332,8 +330,7 @@ class PartitionLog:
 
     @only_reads
     def file_at(self, offset: int) -> BatchFile:
-        """Return the last local file that begins at or before `offset`, which must be in the
-        log."""
+        """Return the last local file that begins at or before `offset`, an offset of the log."""
         is_compacted = offset < self._segments[0].base and self.compacted.files
         files: Sequence[BatchFile] = self.compacted.files if is_compacted else self._segments
         return files[max(0, bisect_right(files, offset, key=lambda file: file.base) - 1)]
@@ -354,8 +351,7 @@ class PartitionLog:
 
     @only_reads
     def unverified_segments(self) -> Sequence[Segment]:
-        """Return the segments from the first that is active, or has not saved that its timestamps
-        are verified (`save_times`)."""
+        """Return the segments from the first that is active or has not had `save_times`."""
         return self._segments[len(self._times) :]
 
     @property
@@ -366,21 +362,24 @@ class PartitionLog:
 
     @only_reads
     def end_of_epoch(self, epoch: int) -> tuple[int, int] | None:
-        """Return the largest leader epoch up to `epoch`, and the offset at which it ends. None
-        stands for Kafka's undefined epoch (KIP-101, KIP-279)."""
+        """Return the largest leader epoch up to `epoch`, and the offset at which it ends.
+
+        None stands for Kafka's undefined epoch (KIP-101, KIP-279).
+        """
         found = end_of_epoch(self._runs.epochs(), epoch, self.end)
         return None if found[0] < 0 else found
 
     @only_reads
     def controls(self) -> list[Entry]:
-        """Return the CONTROL entries (commands to the log, such as moving its start) that must be
-        applied again after a restart, oldest first."""
+        """Return the CONTROL entries that must be applied again after a restart, oldest first."""
         return [entry for segment in self._segments for entry in segment.controls()]
 
     @only_reads
     def all_epochs(self) -> tuple[tuple[int, int], ...]:
-        """Return (leader epoch, start offset) pairs that cover every segment: the snapshot's term
-        comes first if no known epoch begins that early."""
+        """Return (leader epoch, start offset) pairs that cover every segment.
+
+        The snapshot's term comes first if no known epoch begins that early.
+        """
         epochs, position = self._runs.epochs(), self._meta.position
         if not epochs or epochs[0][1] > position.offset:
             return ((position.term, position.offset), *epochs)
@@ -426,8 +425,7 @@ class PartitionLog:
 
     @only_reads
     def aborted_transactions(self, offset: int, batches: Buffer) -> Sequence[AbortedTransaction]:
-        """Return the aborted transactions with records in `batches`, which were read at
-        `offset`."""
+        """Return the aborted transactions with records in `batches`, as read at `offset`."""
         if offset < self._meta.position.offset and offset < self.local_start_offset and batches:
             if parse_header(batches).base_offset < self.local_start_offset:
                 return self._remote().aborted_transactions(offset, batches)
@@ -503,8 +501,7 @@ class PartitionLog:
         return out
 
     def _check_terms(self, segment: Segment, entries: Sequence[Entry]) -> None:
-        """Raise CorruptLog unless the leader epoch in each batch is the Raft term that the log has
-        recorded for its entry. The batch's CRC does not cover that field."""
+        """Raise CorruptLog if a batch's leader epoch, which no CRC covers, is not its term."""
         term = self._runs.term(entries[0].index)
         if term == self._runs.term(entries[-1].index):
             wrong = [entry.index for entry in entries if entry.term != term]
@@ -535,9 +532,11 @@ class PartitionLog:
         return self.files.nowait()
 
     def _states_at(self, offset: int) -> FoundStates:
-        """Rebuild the state of the producers and transactions as of `offset`, by scanning batches.
-        Inside a `nowait` context, the scan runs in the background, and this raises WouldBlock until
-        it is complete."""
+        """Rebuild the producers and transactions as of `offset`, by scanning batches.
+
+        Inside `nowait`, the scan runs in the background, and this raises WouldBlock until it is
+        complete.
+        """
         scan, reactor = self._scan, self.files.reactor
         may_wait = reactor is None or self.files.may_wait
         if scan is None or scan.offset != offset or (may_wait and scan.result is None):
@@ -552,8 +551,7 @@ class PartitionLog:
         return StatesScan(self.files, self.path, self.config, sources, self._leaving, offset)
 
     def _position_after(self, position: LogPosition) -> FilePosition | None:
-        """Return where the entry at `position` ends in its segment, or None if the log does not
-        have that entry with that term and offset."""
+        """Return where the entry at `position` ends in its segment; None if the log lacks it."""
         if not self._meta.position.index < position.index <= self._segments[-1].last_index:
             return None
         file_position = self._segment_of(position.index).locate(position.index + 1)
@@ -563,9 +561,9 @@ class PartitionLog:
     # --- appends
 
     def append(self, entries: Sequence[Entry], *, may_queue: bool = False) -> None:
-        """Append entries, with one write to the segment's `.log` file and at most one to its
-        `.raft` file. With `may_queue`, a large write may be left to the next sync, which uses
-        direct I/O.
+        """Append entries, with one write to the segment and at most one to its sidecar.
+
+        With `may_queue`, a large write may be left to the next sync, which uses direct I/O.
 
         Raises CorruptLog if an entry does not continue the log or does not match its batch: this
         replica has diverged and must go offline. Raises ValueError for a gap in the indices.
@@ -607,8 +605,10 @@ class PartitionLog:
         self._write(active, written, data, side, is_direct)
 
     def append_direct(self, entries: Sequence[Entry]) -> None:
-        """Append entries whose segment is synced next, so that large batches may bypass the page
-        cache. See `raftlog.storage.DirectLog`."""
+        """Append entries that are synced next, so large batches may bypass the page cache.
+
+        See `raftlog.storage.DirectLog`.
+        """
         self.append(entries, may_queue=True)
 
     def _checked_header(self, entry: Entry) -> BatchHeader:
@@ -692,8 +692,7 @@ class PartitionLog:
             self._write_sidecar(active, side)
 
     def _may_save_times(self, active: Segment) -> bool:
-        """Return whether a new segment may be marked, with its first batch, as having correct
-        timestamps in its index, so that a restart skips its `time_check`.
+        """Return whether a new segment may be marked as needing no `time_check` at a restart.
 
         A restart takes that mark to cover the compacted files too. So if there are any, the
         previous segment must have the mark as well.
@@ -743,9 +742,10 @@ class PartitionLog:
             count -= 1
 
     def save_times(self, segment: Segment) -> None:
-        """Save in a segment's `.raft` file that its index has the records' real timestamps, with
-        any corrections that a `time_check` has made. Later restarts then skip that check. The next
-        sync job makes this durable."""
+        """Save in the sidecar that the index has the real timestamps, with any corrections.
+
+        Later restarts then skip the segment's `time_check`. The next sync job makes this durable.
+        """
         tables = segment.tables
         count = tables.points_saved if tables.is_resident else 0
         record = Times(segment.max_timestamp, tables.fresh.points.encode_times(count))
@@ -758,8 +758,7 @@ class PartitionLog:
     # --- truncations
 
     def prepare_truncate(self, first: int) -> None:
-        """Read from the disk what a truncation at Raft index `first` needs, so that `truncate`
-        finds it in memory."""
+        """Read from the disk what `truncate(first)` needs, so that it finds that in memory."""
         if self._meta.position.index < first <= self._segments[-1].last_index:
             active = self._segment_of(max(first - 1, self._segments[0].first_index))
             file_position = active.plan_cut(first).end
@@ -767,9 +766,10 @@ class PartitionLog:
                 self._states_at(file_position.offset)
 
     def truncate(self, first: int) -> None:
-        """Remove the entries from index `first` on, and revert the producers' state for batches
-        that were proposed but never written. If `first` is beyond the log's end, only the latter
-        happens.
+        """Remove the entries from index `first` on.
+
+        The producers' state is also reverted for batches that were proposed but never written, even
+        if `first` is beyond the log's end.
 
         A truncation below the last checkpoint must be durable in the write-ahead log before this
         call.
@@ -811,16 +811,19 @@ class PartitionLog:
     @property
     @only_reads
     def has_garbage(self) -> bool:
-        """Whether the next `sync_job` must write a new `log.snapshot`: because there are files to
-        delete, or because many entries about tiered storage are not saved there yet."""
+        """Whether the next `sync_job` must write a new `log.snapshot`.
+
+        It must if there are files to delete, or many unsaved entries about tiered storage.
+        """
         is_due = self._tier_unsaved >= UNSAVED_TIERING_MAX
         return bool(self._garbage or self.compacted.garbage()) or is_due
 
     @only_reads
     def retention_target(self, now_ms: int, high_watermark: int) -> int | None:
-        """Return the log start offset that retention by age and size calls for, or None for no
-        change. Nothing is deleted here: the leader proposes an entry that moves the log start
-        there."""
+        """Return the log start offset that retention calls for, or None for no change.
+
+        Nothing is deleted here: the leader proposes an entry that moves the log start there.
+        """
         if self.is_restoring:
             return None
         config, start = self.config, self.log_start_offset
@@ -835,8 +838,7 @@ class PartitionLog:
         )
 
     def committed(self, index: int, offset: int) -> None:
-        """Apply the CONTROL entries, such as moves of the log start, up to the new commit index
-        `index`. `offset` is the offset after that entry."""
+        """Apply the CONTROL entries up to the new commit index, whose entry ends at `offset`."""
         self._committed_index = index
         first_control = self.states.controls.first_index
         for at, control in self.states.committed(index, offset):
@@ -849,8 +851,7 @@ class PartitionLog:
                 segment.tables.committed(index)
 
     def _tiering(self, index: int, control: TierControl) -> int:
-        """Apply a committed entry about tiered storage. Return the log start offset that it calls
-        for, or 0 for no change."""
+        """Apply a committed entry about tiered storage; return the log start it calls for, or 0."""
         self._tier_unsaved += 1
         # The manifest may already include this entry's effect, although the entry is still in a
         # segment and is applied again after a restart.
@@ -868,26 +869,28 @@ class PartitionLog:
         return start
 
     def apply_local_trim(self, offset: int, applied_index: int) -> None:
-        """Remove the local segments below `offset` whose records are in the object store. No log
-        entry is needed, so a replica with a full disk can do this on its own."""
+        """Remove the local segments below `offset` whose records are in the object store.
+
+        No log entry is needed, so a replica with a full disk can do this on its own.
+        """
         if self.tier.end:
             self.tier = self.tier.with_local_start(offset)
             self.apply_trim(0, applied_index)
 
     def apply_trim(self, offset: int, applied_index: int | None = None) -> None:
-        """Raise the log start offset to `offset`, at most to the log's end, as a committed entry
-        demands. Drop the segments that are no longer needed.
+        """Raise the log start to `offset` (at most to the end), and drop unneeded segments.
 
-        Those are the segments that lie completely below the log start, or below the offset that
-        local retention has reached, and whose entries are all committed. They leave the log at
-        once, and the disk with the next `sync_job`.
+        A segment is unneeded if all its entries are committed, and it lies completely below the log
+        start or below what local retention keeps. It leaves the log at once, and the disk with the
+        next `sync_job`. With `offset` 0, only this dropping happens.
 
         Entries up to `applied_index` count as committed. Without it, only segments that end with a
         batch are dropped: a batch below the new log start must be committed.
 
-        `log.snapshot` needs the producers as of the first segment that stays. If that segment has
-        no table of them, the segments since the last table stay until `trim_check` has read them.
-        Once dropped, a damaged one would leave the log without a valid `log.snapshot`.
+        The new `log.snapshot` needs the producers' state at the start of the first segment that
+        stays. If that segment has no `.producers` file, the state must be rebuilt from the segments
+        since the last such file. These stay until `trim_check` has read them: a damaged one, once
+        dropped, would leave the log without a valid `log.snapshot`.
         """
         end = self._segments[-1].end_offset
         self.log_start_offset = max(self.log_start_offset, min(offset, end))
@@ -930,8 +933,7 @@ class PartitionLog:
             self.roll()
 
     def _superfluous(self, segment: Segment, applied_index: int | None) -> bool:
-        """Return whether all of the segment's records may be deleted from this disk, and all its
-        entries are known to be committed."""
+        """Return whether the segment's records may leave this disk, and it is all committed."""
         if segment.end_offset > max(self.log_start_offset, self.tier.local_start):
             return False
         if applied_index is None:
@@ -939,9 +941,11 @@ class PartitionLog:
         return segment.last_index <= applied_index
 
     def _drop(self, count: int) -> None:
-        """Drop the oldest `count` segments from the log, and advance its snapshot position past
-        them. Their files stay on disk until a sync job has made the new `log.snapshot` durable, so
-        a crash finds either the old log or the new one."""
+        """Drop the oldest `count` segments, and advance the snapshot position past them.
+
+        Their files stay until a sync job has made the new `log.snapshot` durable, so a crash finds
+        either the old log or the new one.
+        """
         last = self._segments[count - 1]
         position = LogPosition(last.last_index, self.term(last.last_index), last.end_offset)
         self._meta = SnapshotMeta(position, self._configuration_at(position.index))
@@ -964,22 +968,21 @@ class PartitionLog:
     # --- compaction
 
     def roll(self) -> None:
-        """Begin a new segment unless the active one is empty. Only sealed segments can be compacted
-        or uploaded."""
+        """Seal the active segment unless it is empty, so that it can be compacted or uploaded."""
         if self._segments[-1].size:
             self._roll()
 
     @property
     @only_reads
     def begins_without_time(self) -> bool:
-        """Whether the active segment's first batch has no timestamp. Appends then never roll the
-        segment by age."""
+        """Whether the active segment's first batch has no timestamp, so appends cannot age it."""
         return self._segments[-1].first_timestamp < 0 < self._segments[-1].size
 
     def roll_after(self, age_ms: int, now_ms: int) -> None:
-        """Roll the active segment if its first batch is older than `age_ms`, which no append would
-        do in an idle log. Clients may send old timestamps, so this rolls at most ten times within
-        `age_ms`."""
+        """Roll the active segment if its first batch is older than `age_ms`, even in an idle log.
+
+        Clients may send old timestamps, so this rolls at most ten times within `age_ms`.
+        """
         active = self._segments[-1]
         is_old = active.size and active.began_ms(now_ms) < now_ms - age_ms
         if is_old and now_ms - self._rolled_ms >= age_ms // 10:
@@ -988,18 +991,22 @@ class PartitionLog:
 
     @only_reads
     def compactable(self, index: int, end_offset: int, newest_ms: int) -> Compactable:
-        """Return the files that a compaction would read now. It takes sealed segments that end at
-        or before the committed entry `index` and `end_offset`, and have no timestamp after
-        `newest_ms`."""
+        """Return the files that a compaction would read now.
+
+        It takes sealed segments that end at or before the committed entry `index` and `end_offset`,
+        and have no timestamp after `newest_ms`.
+        """
         if self.trim_check is not None:
             index = -1  # The first segments are deleted, and may be damaged.
         return self._dirty.compactable(self.compacted, self._segments, index, end_offset, newest_ms)
 
     @only_reads
     def aborted_between(self, low: int, high: int) -> tuple[AbortedTransaction, ...]:
-        """Return the aborted transactions with records at offsets `low` to `high` - 1, which must
-        be below the last stable offset. There may be millions, so after WouldBlock a call with the
-        same arguments continues where it was."""
+        """Return the aborted transactions with records at offsets `low` to `high` - 1.
+
+        These offsets must be below the last stable offset. There may be millions of results, so
+        after WouldBlock a call with the same arguments continues where it was.
+        """
         if self._aborted is None or self._aborted[:2] != (low, high):
             self._aborted = low, high, []
         found = self._aborted[2]
@@ -1012,8 +1019,9 @@ class PartitionLog:
         return tuple(found)
 
     def adopt(self, job: CompactionJob, files: Sequence[CompactedSegment]) -> bool:
-        """Replace the sources of the compaction `job` by its new `files`. The next `sync_job` makes
-        that durable, and only then deletes the sources.
+        """Replace the sources of the compaction `job` by its new `files`.
+
+        The next `sync_job` makes that durable, and only then deletes the sources.
 
         Returns False, and discards the new files, if the log has changed so that they do not fit.
         """
@@ -1031,8 +1039,7 @@ class PartitionLog:
     # --- snapshots
 
     def manifest(self) -> bytes:
-        """Return the encoded description of the log before its first segment, in the format of
-        `log.snapshot`; see `snapshot_manifest`."""
+        """Return the manifest, encoded as in `log.snapshot`; see `snapshot_manifest`."""
         return b"".join(self._manifest_parts())
 
     def _manifest_parts(self) -> list[bytes]:
@@ -1042,17 +1049,17 @@ class PartitionLog:
         return self._manifest
 
     def _encoder(self) -> Callable[[FoundStates], list[bytes]]:
-        """Return a function that encodes `log.snapshot` for the log as it is now. That function
-        takes the producers' state at the snapshot's position, and may run on any thread."""
+        """Return an encoder of `log.snapshot` for the log as it is now, to run on any thread.
+
+        It takes the producers' state at the snapshot's position.
+        """
         epochs, segments = self._runs.epochs(self._meta.position.index), self.compacted.segments
         manifest = partial(SnapshotManifest, self.birth, self._meta, self.log_start_offset, epochs)
         tier = self.tier
         return lambda found: manifest_parts(manifest(found.states, segments, tier), found.encoded)
 
     def _take_garbage(self) -> tuple[Callable[[], bytes], list[str]]:
-        """Prepare the deletion of the files that the log no longer needs. Return a function with
-        which a sync job encodes the new `log.snapshot`, and the paths that the job deletes once
-        that file is durable."""
+        """Return a sync job's encoder of `log.snapshot`, and what to delete once it is durable."""
         if not self.sync.owes_manifest:
             self._leaving = []
         encode = self._encoder()
@@ -1066,8 +1073,7 @@ class PartitionLog:
         return lambda: b"".join(encode(scan.run())), [*removed, *self.compacted.take_garbage()]
 
     def _forget_tiering(self) -> None:
-        """Drop from memory the applied entries about tiered storage, whose effect the next sync job
-        saves in `log.snapshot`.
+        """Forget the applied entries about tiered storage; the next sync job saves their effect.
 
         `log.catalog` will lack those entries too. That is safe, because only later jobs write it
         without them.
@@ -1079,8 +1085,7 @@ class PartitionLog:
         self._tier_saved, self._tier_unsaved = self.tier.index, 0
 
     def read_snapshot(self, cursor: int, max_bytes: int) -> tuple[SnapshotMeta, bytes, bool]:
-        """Return the snapshot's metadata, its bytes from `cursor` on, and whether they are the
-        last."""
+        """Return the snapshot's metadata, its bytes from `cursor` on, and whether they end it."""
         stream = self.compacted.stream
         if stream is None or stream.meta != self._meta:
             stream = self.compacted.stream = SnapshotStream(
@@ -1093,8 +1098,7 @@ class PartitionLog:
         self.compacted.stream = None
 
     def receive_snapshot(self, meta: SnapshotMeta) -> SnapshotReceiver:
-        """Return an object that receives the bytes of a leader's snapshot. Its `install` method
-        then replaces the contents of this log."""
+        """Return a receiver for a leader's snapshot, whose `install` replaces this log."""
         self._receive_no_more()
         self._receiver = SnapshotReceiver(self.sync, self.compacted, meta, self._installed)
         return self._receiver
@@ -1128,8 +1132,10 @@ class PartitionLog:
         return Checkpoint(self.last(), detail)
 
     def pin_end(self) -> FileEnd | None:
-        """Keep the active segment open, so that the write-ahead log can refer to its batches
-        instead of copying them. Returns None if it cannot. See `raftlog.storage.ReferableLog`."""
+        """Keep the active segment open, so that the write-ahead log can refer to its batches.
+
+        That saves copying them. Returns None if it cannot. See `raftlog.storage.ReferableLog`.
+        """
         active = self._segments[-1]
         file = self.sync.pin(active.log_path)
         if file is None:
@@ -1140,8 +1146,7 @@ class PartitionLog:
         return FileEnd(file, first_index, active.size)
 
     def close(self) -> None:
-        """Close the log's files without syncing them. Its directory may be removed once its running
-        sync jobs have finished."""
+        """Close the files without a sync. The directory may go once running sync jobs end."""
         self.sync.close()
         self._receive_no_more()
         for segment in [*self._garbage, *self._segments]:
@@ -1149,9 +1154,11 @@ class PartitionLog:
         self.compacted.close()
 
     def sync_job(self) -> Callable[[], None]:
-        """Return a job for the storage thread that makes all present entries durable. If the log
-        has dropped segments, the job also writes a new `log.snapshot`, and then has their files
-        deleted."""
+        """Return a job for the storage thread that makes all present entries durable.
+
+        If the log has dropped segments, the job also writes a new `log.snapshot`, and then has
+        their files deleted.
+        """
         producers = self._recent_producers()
         self.sync.also(
             self.catalog.job(self._segments, self._runs, partial(self.sync.touch, recent_bytes=0))
@@ -1163,9 +1170,7 @@ class PartitionLog:
         return self.sync.job(manifest, removed, producers, tables)
 
     def _recent_producers(self) -> Callable[[], bytes] | None:
-        """Return a function that encodes the producers' state for the file `log.producers`, or None
-        if saving it is not worthwhile yet. It is once a restart would have to read many batch
-        headers to rebuild that state."""
+        """Return an encoder of `log.producers`, or None while a restart can cheaply do without."""
         if self._unsaved_bytes < self.config.producers_save_bytes:
             return None
         last = self.last()

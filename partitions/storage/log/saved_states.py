@@ -69,8 +69,8 @@ class FoundStates(NamedTuple):
 
     states: StatesSnapshot
     encoded: bytes
-    """This is `states.producers` encoded as CBOR. The scan's thread does that, so that the event
-    loop need not when it sends a snapshot."""
+    """`states.producers` as CBOR, encoded on the scan's thread to spare the event loop when it
+    sends a snapshot."""
 
 
 class StatesScan:
@@ -101,12 +101,10 @@ class StatesScan:
         self._states = LogStates(config)
         self._found: tuple[StatesSnapshot | None, tuple[LogPosition, StatesSnapshot] | None] | None
         self._found = None
-        """These are the two saved states of the producers from which a rebuild can start: the
-        nearest one in a `.producers` file or `log.snapshot`, and the one in `log.producers`. It is
-        None until they were read."""
+        """The two saved states from which the scan can start: the nearest in a `.producers` file or
+        `log.snapshot`, and the one in `log.producers`. None until they were read."""
         self._next: FilePosition | None = None
-        """This is the position of the next batch to read; None until the scan has chosen the saved
-        state of the producers from which it starts."""
+        """The next batch to read; None until the scan has chosen the state from which it starts."""
         self._begin = 0
         """The scan skips the batches below this offset, because the saved state of the producers
         from which it starts includes them."""

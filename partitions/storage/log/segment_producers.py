@@ -30,9 +30,8 @@ SMALL_TABLE = threshold(64, tiny=(0, 1))
 """The state of up to this many idempotent producers is encoded on the event loop, which takes half
 a millisecond. That of more is encoded on a storage thread."""
 BATCHES_PER_PRODUCER = 2
-"""This decides when a large table of idempotent producers is worth saving to a file: only if a
-restart would otherwise have to read at least this many batch headers per producer to rebuild the
-table. Reading one header takes about as long as encoding one producer."""
+"""A large table is saved only if rebuilding it would take this many batch headers per producer.
+Reading one header takes about as long as encoding one producer."""
 BATCHES_PER_SEGMENT = threshold(16, tiny=(0,))
 BYTES_PER_BATCH = 8 * 1024
 """In the estimated cost of rebuilding the producers' state from a log, this many bytes count as

@@ -24,8 +24,8 @@ class _AbortedScan:
     """The aborted transactions found so far that have records at offsets `base` to `end` - 1."""
 
     birth: tuple[int, int]
-    """This is the log's identity (`PartitionLog.birth`) when the search began. It changes when a
-    snapshot replaces the log, and the search then begins again."""
+    """`PartitionLog.birth` when the search began. If a snapshot replaces the log, it begins
+    again."""
     base: int
     end: int
     found: list[AbortedTransaction]

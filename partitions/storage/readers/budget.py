@@ -14,13 +14,11 @@ from raftlog.thresholds import threshold
 
 TURN_BYTES = threshold(512 * 1024, tiny=(20000,))
 CALL_BYTES = 8 * 1024
-"""Each postponed read counts as this many bytes, in addition to those that it reads, against the
-limit for one iteration of the event loop."""
+"""What each postponed read costs of the budget, in addition to its bytes."""
 
 
 class ReadBudget:
-    """Limits the bytes that a broker reads in one iteration of its event loop, and postpones
-    further reads.
+    """Limits the bytes that a broker reads in one pass of its event loop.
 
     Postponed reads resume from a timer, because `call_soon` would run them before the sockets are
     served. If no read is postponed, the count of bytes is simply reset at the end of the iteration.
@@ -31,19 +29,16 @@ class ReadBudget:
     def __init__(self, reactor: Reactor) -> None:
         self._reactor = reactor
         self.spent = 0
-        """This counts the bytes that were read since the event loop last did other work."""
+        """Bytes read since the event loop last did other work."""
         self._queues: tuple[deque[Callable[[], None]], ...] = deque(), deque()
         self._is_due = False
 
     @property
     def is_over(self) -> bool:
-        """Whether this iteration of the event loop has read as many bytes as it may, so that
-        further reads should be postponed with `later`."""
+        """Whether the budget is spent, so that further reads should be postponed with `later`."""
         return self.spent >= TURN_BYTES
 
     def spend(self, size: int) -> None:
-        """Count `size` bytes that were read against the limit for this iteration of the event
-        loop."""
         if self.spent < TURN_BYTES <= self.spent + size and not self._is_due:
             self._reactor.call_soon(self._end_turn)
         self.spent += size
@@ -53,9 +48,11 @@ class ReadBudget:
             self.spent = 0
 
     def later(self, callback: Callable[[], None], *, from_disk: bool = False) -> None:
-        """Run `callback` in a later iteration of the event loop that has not reached its limit of
-        read bytes. Operations that have waited for the disk (`from_disk`) have a queue and a limit
-        of their own."""
+        """Run `callback` in a later pass that has budget left.
+
+        Operations that have waited for the disk (`from_disk`) have a queue and a budget of their
+        own.
+        """
         self._queues[from_disk].append(callback)
         self._schedule()
 

@@ -47,10 +47,10 @@ class ReadBlock(AwaitedRange):
         self.stop = stop
         self.position = first * chunk_bytes
         self.size = (stop - first) * chunk_bytes
-        """This is the number of bytes to read, and after the read the number that was read."""
+        """The bytes to read; after the read, those that were read."""
         self.run = run
-        """This counts the chunks of the file that were read from the disk in sequence, right before
-        this read. A high count triggers read-ahead."""
+        """How many chunks right before this block were read in sequence. Many trigger
+        read-ahead."""
         self.data: bytes | None = None
         self.error: CorruptLog | None = None
         self.is_dropped = False

@@ -1,5 +1,4 @@
-"""Runs the threads that read partition files for the event loop, and decides the order of their
-reads.
+"""Runs the threads that read partition files for the event loop, and orders their reads.
 
 Reads are taken alternately from two queues. One has clients' new reads. The other has urgent reads,
 and those of operations that already hold data from an earlier read. Read-ahead only uses the
@@ -35,14 +34,11 @@ HELD_BYTES_MAX = 256 * 1024 * 1024
 """While a read operation waits for more data, at most this many bytes that it has already read are
 kept from eviction. That is more than the largest batch."""
 IDLE_US = 10_000_000
-"""Data that was read from the disk into the pool's buffer is freed if nobody uses it for this
-time."""
+"""Buffered data is freed if nobody uses it for this time."""
 
 
 class ReadLimits(NamedTuple):
-    """The settings of the threads that read from the disk for the event loop: their number, the
-    size of their buffer, how long an operation may wait for them, and the unit in which they
-    read."""
+    """The settings of a `ReadPool`."""
 
     threads: int = 8
     buffer_bytes: int = 64 * 1024 * 1024
@@ -56,12 +52,11 @@ class ReadCounters:
     """The read pool's totals since the broker started, for the metrics."""
 
     reads: int = 0
-    """This counts the disk reads that were needed to serve a request. Prefetches are counted in
-    `reads_ahead` instead."""
+    """Disk reads that a request needed, without `reads_ahead`."""
     reads_ahead: int = 0
     read_bytes: int = 0
     failures: int = 0
-    """This counts the reads that failed with a retriable error, such as a timeout."""
+    """Reads that failed with a retriable error, such as a timeout."""
 
 
 class _Job:
@@ -100,19 +95,17 @@ class ReadPool:
         self.budget = ReadBudget(reactor)
         self.running = 0
         self.used: list[ReadBlock] = []
-        """These are the buffered blocks that the current read operation has used. They are kept
-        from eviction if it has to wait for more. Leaving `FileCache.nowait` clears the list."""
+        """The blocks that the current operation has used, which are not evicted if it has to wait
+        for more. Leaving `FileCache.nowait` clears the list."""
         self.on_opened: Callable[[str], None] = lambda path: None
-        """This is called with the path of each file that a thread has read."""
+        """Called with the path of each file that a thread has read."""
         self.before_read: Callable[[str], None] = lambda path: None
-        """This is called on the reading thread, with the path of the file that it is about to
-        read."""
+        """Called on the reading thread, with the path that it is about to read."""
         self._fs = fs
         self._reactor = reactor
         self._chunk_bytes = self.limits.chunk_bytes
         self._queues: tuple[dict[ReadBlock, None], dict[ReadBlock, None]] = {}, {}
-        """Pending disk reads wait in two queues. The first has clients' new reads. The second has
-        urgent reads, and those of operations that already hold data in the buffer."""
+        """Clients' new reads; and urgent reads, with those of operations that already hold data."""
         self._urgent_is_next = True
         self._waits = Waits(
             reactor,
@@ -132,8 +125,7 @@ class ReadPool:
 
     @property
     def is_crowded(self) -> bool:
-        """Whether at least as many disk reads are queued as there are threads, so that a further
-        one would wait long. A client then gets only one disk read at a time."""
+        """Whether a further read would wait long. A client then gets only one read at a time."""
         return self.queued >= self.limits.threads
 
     # --- reading
@@ -141,8 +133,7 @@ class ReadPool:
     def read(
         self, path: str, length: int, position: int, opened: Callable[[str], File | None]
     ) -> bytes:
-        """Read `length` bytes at `position` of a file without waiting for the disk, from the data
-        that the reader threads have buffered or from the operating system's page cache.
+        """Read from the pool's buffer or from the page cache, without waiting for the disk.
 
         Raises WouldBlock if the bytes are in neither, and CorruptLog if a thread has failed to read
         them. The callback `opened(path)` must return the open file, or None if opening it might
@@ -199,8 +190,7 @@ class ReadPool:
         return data
 
     def missing(self, path: str, at: int, end: int) -> WouldBlock:
-        """Return the WouldBlock to raise because bytes `at` to `end` of a file are not in memory.
-        Waiting on it makes a thread read them from the disk."""
+        """Return the WouldBlock for bytes `at` to `end`; waiting on it has a thread read them."""
         has_begun = any(block.waking for block in self.used)
         held = list(dict.fromkeys(self.used)) if has_begun else []
         if sum(block.size for block in held) > HELD_BYTES_MAX:
@@ -209,13 +199,11 @@ class ReadPool:
         return WouldBlock(partial(self._wait, path, at // unit, -(-end // unit), held))
 
     def refusal(self, text: str) -> WouldBlock:
-        """Return a WouldBlock to raise for a read that cannot be served now. Waiting on it fails
-        with the retriable error `text` after a pause."""
+        """Return a WouldBlock whose wait fails with the retriable error `text`, after a pause."""
         return WouldBlock(lambda callback, urgent: self._waits.fail_later(callback, text))
 
     def drop(self, path: str) -> None:
-        """Evict all blocks of a file that was truncated, replaced or removed. Operations that wait
-        for them are retried."""
+        """Evict a file that was truncated, replaced or removed, and retry the reads that wait."""
         for block in dict.fromkeys(self.buffer.files.get(path, {}).values()):
             self._remove(block)
             self._waits.wake(block)
@@ -291,8 +279,7 @@ class ReadPool:
     def _read_ahead(
         self, last: ReadBlock, chunks: dict[int, ReadBlock], end: int, length: int
     ) -> None:
-        """Prefetch the bytes that follow a sequential read of `length` bytes, which ended in
-        `last`."""
+        """Prefetch what follows a sequential read of `length` bytes, which ended in `last`."""
         unit = self._chunk_bytes
         if self.queued or 2 * self.running >= self.limits.threads:
             return

@@ -31,15 +31,12 @@ class AwaitedRange:
 
     def __init__(self, asked_us: int = 0) -> None:
         self.asked_us = asked_us
-        """This is the time at which these bytes were last requested or used, or arrived. Bytes that
-        stay unused for too long are freed."""
+        """When the bytes last arrived, or were requested or used. Unused ones are freed in time."""
         self.waits: dict[ReadWait, None] = {}
         self.holders = 0
-        """This counts the operations that need the range for their retry. While any do, it is not
-        evicted."""
+        """How many operations need the bytes for their retry, and so prevent their eviction."""
         self.waking = 0
-        """This counts the read operations that have waited with these bytes held in memory, and are
-        being retried right now."""
+        """How many of the operations that held the bytes are being retried right now."""
 
     @property
     def name(self) -> str:
@@ -90,8 +87,8 @@ class Waits:
         returns whether it must be called again.
         """
         self.woken = 0
-        """This counts the read operations whose data has arrived, but whose retry has not finished.
-        Their data cannot be evicted yet."""
+        """How many operations have their data, but have not finished their retry. Their data cannot
+        be evicted yet."""
         self._reactor = reactor
         self._budget = budget
         self._from_disk = from_disk
@@ -186,7 +183,7 @@ class Eviction(Generic[A]):
 
     def __init__(self) -> None:
         self.size = 0
-        """This counts the bytes in the cache, including those that are still being fetched."""
+        """The cached bytes, including those that are still being fetched."""
         self._unread: OrderedDict[A, None] = OrderedDict()
         self._spent: OrderedDict[A, None] = OrderedDict()
         """Cached data is in `_spent` once a consumer has read it to its end, and is then evicted

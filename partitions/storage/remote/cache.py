@@ -49,10 +49,10 @@ class CachedPiece(AwaitedRange):
         self.index: RemoteIndex | None = None
         self.failure = ""
         self.is_checked = False
-        """This is true once the chunk's checksum was verified. That may have to wait for the
-        segment's index, which has the checksums and may be downloaded later."""
+        """Whether the chunk's checksum was verified. That needs the segment's index, which may
+        arrive later."""
         self.run = 0
-        """This counts the chunks directly before this one that were read in sequence."""
+        """How many chunks directly before this one were read in sequence."""
 
     @property
     def name(self) -> str:

@@ -13,8 +13,8 @@ from hashlib import sha256
 KEEP = "keep-"
 _PLAIN = re.compile(r"[A-Za-z0-9_+-][A-Za-z0-9._+-]{0,99}")
 OWNER_FOLDER = "owner"
-"""This folder of the object store has the tokens (small objects) by which a cluster proves that it
-owns its topics' folders, which lie beside it."""
+"""Holds the tokens (small objects) by which a cluster proves that it owns the topics' folders
+beside it."""
 
 
 def cluster_prefix(cluster_id: str) -> str:

@@ -24,9 +24,8 @@ CHUNK_BYTES = 1024 * 1024
 """A remote segment's batches are requested, checked and cached in chunks of this size."""
 _MAGIC = b"QRemx\x00\x00\x01"
 _HEAD = Struct("<8sQQIIII")
-"""This is the header of a remote segment's index. It has magic bytes and a version; the segment's
-base offset, end offset and size; and how many sparse index entries, leader epochs and aborted
-transactions follow."""
+"""Magic and version; the segment's base offset, end offset and size; and the numbers of index
+points, leader epochs and aborted transactions."""
 _CRC = Struct("<I")
 _EPOCH = Struct("<iQ")
 _ABORTED = Struct("<qQQQ")

@@ -61,9 +61,8 @@ _TERM_SHIFT: Final = 32
 _CONTESTED: Final = 1 << 31
 _HEAD = re.compile(rf"{HEADS}([0-9]{{10}})-([0-9]{{20}})")
 _PAGE = CborTable({"follows": BOOL, "rows": Bytes(PAGE_BYTES_MAX)})
-"""This is the CBOR schema of an object that lists a part of a partition's remote segments, encoded
-in `rows`. If `follows` is set, the first of them repeats the last segment of the preceding object,
-which links the two."""
+"""An object with a part of the list of segments. With `follows`, its first row repeats the last one
+of the preceding object, which links the two."""
 _SUMMARY = CborTable(
     {
         "topic": Text(249, low=1),
@@ -86,8 +85,7 @@ class TopicFacts(NamedTuple):
     topic_id: bytes
     partitions: int
     settings: Mapping[str, str]
-    """These are the topic's own settings, and its effective retention. No topic setting is a
-    secret."""
+    """The topic's own settings, and its effective retention. No topic setting is a secret."""
 
 
 class RemoteManifest(NamedTuple):
@@ -98,11 +96,11 @@ class RemoteManifest(NamedTuple):
     partitions: int
     settings: dict[str, str]
     log_start: int
-    """This is the partition's log start offset, which may lie inside the first segment."""
+    """May lie inside the first segment."""
     end: int
-    """This is the end offset of the last segment; the log start if there is none."""
+    """The end offset of the last segment; the log start if there is none."""
     segments: tuple[RemoteSegment, ...]
-    """These are the partition's remote segments, oldest first and without gaps."""
+    """Oldest first, without gaps."""
 
 
 class ManifestPage(NamedTuple):
@@ -150,13 +148,11 @@ class ManifestWriter:
         self, store: ObjectStore, prefix: str, term: int, page_segments: int | None = None
     ) -> None:
         self.head = (term, 0)
-        """This is the (term, number) in the name of the last manifest that this writer has stored
-        successfully. It is only valid if `has_written`."""
+        """The (term, number) of the last head that was stored; only valid if `has_written`."""
         self.has_written = False
         self._term = term
         self._tried = self.head
-        """This is the (term, number) in the name of the last manifest that this writer has tried to
-        store. Even a failed write may have taken effect."""
+        """The (term, number) of the last attempt. Even a failed write may have taken effect."""
         self._store = store
         self._prefix = prefix
         self._page_segments = page_segments or PAGE_SEGMENTS

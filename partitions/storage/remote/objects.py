@@ -30,8 +30,7 @@ POINT_INTERVAL_BYTES = threshold(64 * 1024, tiny=(200,))
 
 
 class SegmentUpload(NamedTuple):
-    """The plan of one upload: offsets `base` to `end` - 1, which take `size` bytes from byte
-    `position` of the local file `path` on."""
+    """An upload's plan: offsets `base` to `end` - 1, in `size` bytes at `position` of `path`."""
 
     path: str
     position: int
@@ -39,7 +38,7 @@ class SegmentUpload(NamedTuple):
     base: int
     end: int
     has_gaps: bool
-    """This is true if offsets may be missing, because the topic was once compacted."""
+    """Whether offsets may be missing, because the topic was once compacted."""
     epochs: tuple[tuple[int, int], ...]
     aborted: tuple[AbortedTransaction, ...]
     further: tuple[tuple[int, str], ...] = ()
@@ -74,7 +73,7 @@ class Packer:
         self._checksums: list[int] = []
         self._read_bytes = 0
         self._begun = bytearray()
-        """This is the beginning of a batch that the last read has cut off."""
+        """The beginning of a batch that the last read has cut off."""
         self._position = 0
         """The next batch to check starts at this byte of the upload."""
         self._next_point = POINT_INTERVAL_BYTES

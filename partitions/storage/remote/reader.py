@@ -1,5 +1,4 @@
-"""Fetches the chunks and indexes of remote segments from the object store for consumers, and reads
-ahead of them.
+"""Fetches chunks and indexes of remote segments for consumers, and reads ahead of them.
 
 As with reads from the disk (`partitions.storage.readers`), what is not in memory raises WouldBlock,
 and the caller retries its whole operation. But no queue, thread or memory is shared with disk
@@ -44,8 +43,7 @@ ERROR_US = 300_000_000
 
 
 class RemoteLimits(NamedTuple):
-    """The cache size and the number of concurrent requests for reads from the object store.
-    Read-ahead uses at most three quarters of each."""
+    """Limits on reads from the object store. Read-ahead uses at most three quarters of each."""
 
     cache_bytes: int = 128 * 1024 * 1024
     requests: int = 16
@@ -58,14 +56,13 @@ class RemoteCounters:
     requests: int = 0
     read_bytes: int = 0
     failures: int = 0
-    """This counts the clients' reads that waited for the object store, and failed."""
+    """Clients' reads that waited for the object store, and failed."""
     damaged: int = 0
-    """This counts the requests whose object was missing, or differed from what was uploaded."""
+    """Requests whose object was missing, or differed from the upload."""
 
 
 class Damage(NamedTuple):
-    """Reports a chunk or index of a remote segment that was missing, or differed from the
-    upload."""
+    """A chunk or index that was missing, or differed from the upload."""
 
     segment: RemoteSegment
     number: int
@@ -73,8 +70,7 @@ class Damage(NamedTuple):
 
 
 class RemoteRead(NamedTuple):
-    """Describes a consumer's finished read of one remote segment, from which read-ahead is
-    planned."""
+    """A consumer's finished read of one remote segment, from which read-ahead is planned."""
 
     size: int
     position: int
@@ -82,7 +78,7 @@ class RemoteRead(NamedTuple):
     next_position: int
     """The consumer's next read needs the bytes from this position on."""
     is_last: bool
-    """This is true if the consumer has reached the end of the records that are only remote."""
+    """Whether the consumer has reached the end of the records that are only remote."""
     used: list[CachedPiece]
 
 
@@ -97,9 +93,8 @@ class RemoteWouldBlock(WouldBlock):
     ) -> None:
         super().__init__(lambda callback, urgent: None)  # A bound method would make a cycle.
         self.is_overdue = False
-        """This is true if the Fetch should be held until the data arrives. Otherwise its consumer
-        might never get records: it polls so seldom that the data is evicted again before its next
-        Fetch."""
+        """Whether to hold the Fetch until the data arrives. Its consumer polls so seldom that the
+        data would be evicted before its next Fetch, and it might never get records."""
         self.awaits_turn = False
         self.held = held
         self.wanted = wanted
@@ -121,8 +116,7 @@ class RemoteWouldBlock(WouldBlock):
             self._wait = self._reader.wait(self.wanted, self.held, callback)
 
     def cancel(self) -> None:
-        """Cancel the callback that was passed to `wait`. The requests to the object store
-        continue."""
+        """Cancel the callback of `wait`. The requests to the object store continue."""
         if self._wait is not None:
             self._reader.cancel(self._wait)
         elif self._callback is not None:
@@ -130,8 +124,7 @@ class RemoteWouldBlock(WouldBlock):
 
 
 class RemoteReader:
-    """Fetches chunks and indexes of remote segments from the object store, and caches them, for all
-    partitions of a broker."""
+    """Fetches and caches chunks and indexes of remote segments, for all partitions of a broker."""
 
     def __init__(
         self,
@@ -144,9 +137,8 @@ class RemoteReader:
         self.limits = limits or RemoteLimits()
         self.counters = RemoteCounters()
         self.damage: dict[str, Damage] = {}
-        """This maps a partition's folder to the earliest chunk or index that a read has found
-        missing or damaged. An entry is removed when that is read intact, or by `Tiering` when the
-        log no longer has the segment."""
+        """The earliest missing or damaged piece, by partition folder. An entry is removed when that
+        piece is read intact, or by `Tiering` when the log no longer has the segment."""
         self.running = 0
         self._reactor = reactor
         self._budget = budget
@@ -154,11 +146,10 @@ class RemoteReader:
         self.streams = RemoteStreams(reactor, lambda: self.limits.cache_bytes, self._cache.give_up)
         self._queue: OrderedDict[CachedPiece, None] = OrderedDict()
         self._failed: dict[CachedPiece, int] = {}
-        """This maps each chunk or index whose download has failed to the time from which it may be
-        requested again."""
+        """When each piece whose download has failed may be requested again."""
         self._failures: OrderedDict[tuple[RemoteSegment, int], int] = OrderedDict()
-        """This counts the consecutive failed downloads of each (segment, chunk number), for those
-        that have failed most recently."""
+        """Consecutive failures by (segment, chunk number), for the pieces that failed most
+        recently."""
         self._waits = Waits(
             reactor,
             budget,
@@ -178,15 +169,16 @@ class RemoteReader:
 
     @property
     def last_error(self) -> str:
-        """The error of the last request to the object store; empty if it succeeded, or is long
-        ago."""
+        """The last request's error; empty if it succeeded, or was long ago."""
         return self._error if self._reactor.now_us() < self._error_us + ERROR_US else ""
 
     # --- reading
 
     def index(self, segment: RemoteSegment, used: list[CachedPiece]) -> RemoteIndex:
-        """Return a remote segment's index, or raise RemoteWouldBlock if it is not cached. The cache
-        entry is added to `used`, the list of those that the current operation needs."""
+        """Return a segment's index, and add its piece to `used`, those of the current operation.
+
+        Raises RemoteWouldBlock if it is not cached.
+        """
         piece = self._cache.pieces.get((segment, INDEX))
         if piece is None or piece.index is None:
             raise RemoteWouldBlock(self, [(segment, INDEX)], used)
@@ -197,7 +189,9 @@ class RemoteReader:
         self, segment: RemoteSegment, length: int, position: int, used: list[CachedPiece]
     ) -> bytes:
         """Return verified bytes of a segment's batches, fewer than `length` only at their end.
-        Raises RemoteWouldBlock if a chunk is not cached."""
+
+        Raises RemoteWouldBlock if a chunk is not cached.
+        """
         index, end = self.index(segment, used), min(position + length, segment.size)
         views: list[memoryview] = []
         missing: list[tuple[RemoteSegment, int]] = []
@@ -250,9 +244,10 @@ class RemoteReader:
                 self._cache.use(piece, self._reactor.now_us(), to_end=True)
 
     def reads_on(self, segments: Iterable[RemoteSegment], read: RemoteRead) -> None:
-        """Prefetch the data that a consumer will need after `read`. `segments` are the remote
-        segment that it has just read from, and the following ones. The longer it has read in
-        sequence, the more is prefetched."""
+        """Prefetch what a consumer needs after `read`: the more, the longer it has read in order.
+
+        `segments` are the one that it has just read from, and the following ones.
+        """
         now_us, limits, used = self._reactor.now_us(), self.limits, read.used
         first = used[0].segment
         share = self.streams.served(first, read.size, is_last=read.is_last)
@@ -279,8 +274,7 @@ class RemoteReader:
                 self._request(self._cache.add(piece))
 
     def refusal(self, text: str) -> WouldBlock:
-        """Return a WouldBlock to raise for a read that cannot be served now. Waiting on it fails
-        with the retriable error `text` after a pause."""
+        """Return a WouldBlock whose wait fails with the retriable error `text`, after a pause."""
         return WouldBlock(lambda callback, urgent: self._waits.fail_later(callback, text))
 
     # --- waiting
@@ -291,9 +285,10 @@ class RemoteReader:
         held: list[CachedPiece],
         callback: ReadDone,
     ) -> ReadWait | None:
-        """Request the chunks or indexes `wanted`, each given as (segment, chunk number), and call
-        `callback` when the first has arrived or failed. The cache entries `held` are not evicted
-        meanwhile."""
+        """Request the pieces `wanted`, and call `callback` when the first has arrived or failed.
+
+        Each is given as (segment, chunk number). The pieces `held` are not evicted meanwhile.
+        """
         now_us, known = self._reactor.now_us(), self._cache.pieces
         found = [known.get(each) for each in wanted]
         failure = next((piece.failure for piece in found if piece and piece.failure), "")
@@ -322,8 +317,7 @@ class RemoteReader:
         return piece
 
     def cancel(self, wait: ReadWait) -> None:
-        """Stop a read operation's wait for the object store, so that its callback is not called. Do
-        nothing if the wait has ended."""
+        """End a wait without calling its callback, unless it has ended already."""
         self._waits.cancel(wait)
 
     def _wait_failed(self, text: str) -> None:
@@ -350,9 +344,11 @@ class RemoteReader:
     # --- the requests
 
     def _start(self) -> None:
-        """Send queued requests to the object store, as far as the limits on requests and memory
-        allow. A request for which nobody waits any more may not evict cached data that is still to
-        be read."""
+        """Send queued requests, as far as the limits on requests and memory allow.
+
+        A request for which nobody waits any more may not evict cached data that is still to be
+        read.
+        """
         while self._queue and self.running < self.limits.requests:
             piece = next(iter(self._queue))
             keep_bytes = self.limits.cache_bytes - piece.memory_bytes

@@ -26,8 +26,8 @@ PAGE_BYTES_MAX = 32 * 1024
 _MAGIC = b"QRems\x00\x00\x01"
 _FRAME = Struct("<8sI")
 _HEAD = Struct("<HQqq")
-"""This is the header of an encoded page of remote segments. It has the length of their keys'
-prefix, the sum of their sizes, and their largest `max_timestamp` and `latest_ms`."""
+"""A page's header: the length of the keys' prefix, the sum of the segments' sizes, and their
+largest `max_timestamp` and `latest_ms`."""
 _ROW = Struct("<QQIQIqqII")
 _KEY = re.compile(r"(.+)/(\d{20})-(\d{20})-(\d{1,10})-(\d{1,20})\.([a-z]+)", re.ASCII)
 
@@ -61,15 +61,14 @@ def parse_key(key: str) -> ObjectName | None:
 
 
 class RemoteSegment(NamedTuple):
-    """Describes an uploaded segment: the batches of offsets `base` to `end` - 1 in one object, and
-    their index in another."""
+    """An uploaded segment: one object with offsets `base` to `end` - 1, and one with its index."""
 
     prefix: str
-    """This is the partition's folder in the object store."""
+    """The partition's folder in the object store."""
     base: int
     end: int
     term: int
-    """This is the Raft term of the leader that uploaded the segment."""
+    """The term of the leader that uploaded the segment."""
     serial: int
     size: int
     max_timestamp: int
@@ -77,8 +76,8 @@ class RemoteSegment(NamedTuple):
     """Retention counts the segment's age from this time."""
     index_size: int
     index_crc: int
-    """This is the CRC32C of the segment's index object. The index in turn has the checksums of the
-    batches, so this value vouches for the whole segment."""
+    """The CRC32C of the index object. That has the checksums of the batches, so this vouches for
+    the whole segment."""
 
     def _key(self, suffix: str) -> str:
         return ObjectName(self.prefix, self.base, self.end, self.term, self.serial, suffix).key

@@ -56,13 +56,12 @@ class Stream:
         """`asked_us` is the time of the last attempt to read this partition from the object store.
         `since_us` is when the attempts began, or resumed after a pause of ABSENT_US."""
         self.may_return = False
-        """This is true if the partition lost its share of the cache because nobody was reading it.
-        Its next read then gets a share at once, without queueing."""
+        """Whether the partition lost its turn because nobody read it. Its next read is then
+        admitted without queueing."""
         self.read_bytes = 0
-        """This counts the bytes that were read from the partition since it last got a share of the
-        cache. After TURN_BYTES, it gives the share up to a waiting partition."""
+        """Bytes read in this turn. After TURN_BYTES, it yields to a waiting partition."""
         self.waits: dict[ReadDone, int] = {}
-        """This maps the callback of each waiting read to the time at which it began to wait."""
+        """When each waiting read began to wait, by its callback."""
 
 
 class RemoteStreams:
@@ -78,14 +77,12 @@ class RemoteStreams:
         self._capacity = capacity
         self._left = left
         self._known: OrderedDict[str, Stream] = OrderedDict()
-        """This has the state of each partition that consumers have lately read from the object
-        store, by folder, the least recently read first."""
+        """The partitions that were read lately, by folder, the least recently read first."""
         self._inside: dict[str, Stream] = {}
         self._line: dict[str, Stream] = {}
         self._starved: OrderedDict[str, None] = OrderedDict()
         self._cost = 0
-        """This is the total cache space that is reserved for the partitions which may currently
-        read from the object store."""
+        """The cache space that is reserved for the admitted partitions."""
         self._entered_us = 0
 
     def __bool__(self) -> bool:

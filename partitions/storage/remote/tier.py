@@ -13,12 +13,11 @@ from partitions.storage.remote.segments import NO_SEGMENTS, RemoteList, RemoteSe
 
 
 class Uploaded(NamedTuple):
-    """A log entry that adds segments, which the leader has uploaded, to the list of remote
-    segments."""
+    """A log entry that adds uploaded segments to the list of remote segments."""
 
     log_start: int
-    """This is the leader's log start offset. `segments` may leave a gap after the earlier remote
-    segments only if the gap lies below this offset."""
+    """The leader's log start offset. Only below it may `segments` leave a gap after earlier
+    ones."""
     segments: tuple[RemoteSegment, ...]
 
 
@@ -42,16 +41,16 @@ class Tier(NamedTuple):
     """What the committed entries of one log say about its segments in the object store."""
 
     segments: RemoteList = NO_SEGMENTS
-    """These are the remote segments that end after the log start offset."""
+    """Those that end after the log start offset."""
     end: int = 0
-    """This is the offset after the last segment that an `Uploaded` entry has added; 0 for none."""
+    """The offset after the last segment that an `Uploaded` entry has added; 0 for none."""
     local_start: int = 0
     """Local files below this offset are deleted. It is never above `end`."""
     restored_end: int = 0
     """If the log was restored from tiered storage, its local part began at this offset, and the
     records below it are copied from the original partition's objects. Otherwise this is 0."""
     index: int = 0  # type: ignore[assignment]  # takes the name of tuple.index
-    """This is the Raft index of the last entry about tiered storage that was applied."""
+    """The Raft index of the last entry about tiered storage that was applied."""
 
     @property
     def reach(self) -> int:

@@ -145,7 +145,7 @@ class PendingControls:
     def __init__(self, entries: Iterable[Entry] = ()) -> None:
         self._pending: deque[tuple[Entry, Control]] = deque()
         self.first_index = 0
-        """This is the Raft index of the oldest uncommitted CONTROL entry; 0 if there is none."""
+        """The index of the oldest uncommitted CONTROL entry; 0 if there is none."""
         for entry in entries:
             self.appended(entry)
 

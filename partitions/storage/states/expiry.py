@@ -35,8 +35,7 @@ class ProducerExpiry:
 
     def __init__(self, samples: Iterable[ClockSample] = ()) -> None:
         self.samples = list(samples)
-        """These are the readings of the leader's clock that were committed to the log and have not
-        expired, in the order of their offsets."""
+        """Committed and not yet expired, in the order of their offsets."""
 
     def wanted(self, now_ms: int, end_offset: int, expiration_ms: int) -> LeaderClock | None:
         """Return the control entry that the leader should append now to record its time, in a log

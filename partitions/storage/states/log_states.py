@@ -24,13 +24,12 @@ from raftlog.types import Buffer, Entry, EntryKind
 
 
 class StatesSnapshot(NamedTuple):
-    """The producers and transactions of a log as of `offset`. Later states follow from this and the
-    batches from that offset on."""
+    """The producers and transactions as of `offset`, from which later batches lead on."""
 
     offset: int
     producers: dict[int, ProducerState]
     transactions: dict[int, int]
-    """This maps the producer id of each open transaction to its first offset."""
+    """The first offset of each open transaction, by producer id."""
     samples: tuple[ClockSample, ...] = ()
     """The leader writes its time to the log now and then, so that replicas can expire idle
     producers. These are the recorded times that have not expired yet."""

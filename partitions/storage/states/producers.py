@@ -44,7 +44,7 @@ class KeptBatch(NamedTuple):
     base_offset: int
     end_offset: int
     timestamp: int
-    """This is the batch's largest timestamp, in milliseconds."""
+    """The batch's largest timestamp, in milliseconds."""
 
 
 class ProducerState(NamedTuple):
@@ -53,14 +53,13 @@ class ProducerState(NamedTuple):
     epoch: int
     batches: tuple[KeptBatch, ...]
     timestamp: int
-    """This is the timestamp of the producer's last batch, in milliseconds."""
+    """The timestamp of the last batch, in milliseconds."""
     offset: int
-    """This is the base offset of the producer's last batch or transaction marker."""
+    """The base offset of the last batch or transaction marker."""
     coordinator_epoch: int = 0
-    """This is the leader epoch of the coordinator that wrote the producer's last marker."""
+    """The leader epoch of the coordinator that wrote the last marker."""
     in_transaction: bool = False
-    """This is true if the producer has an open transaction. Unlike `LogTransactions`, it includes
-    batches that are proposed, but not written yet."""
+    """Unlike `LogTransactions`, this counts batches that are proposed, but not written yet."""
 
 
 class TransactionEnd(NamedTuple):
@@ -69,11 +68,11 @@ class TransactionEnd(NamedTuple):
     producer_id: int
     producer_epoch: int
     coordinator_epoch: int
-    """This is the leader epoch of the coordinator's partition of `__transaction_state`."""
+    """The leader epoch of the coordinator's partition of `__transaction_state`."""
     commits: bool
     epoch_is_new: bool = False
-    """This is true if `producer_epoch` is higher than that of the transaction's records (KIP-890).
-    The marker then cannot end a later transaction."""
+    """Whether `producer_epoch` is higher than that of the transaction's records (KIP-890). The
+    marker then cannot end a later transaction."""
 
 
 class BatchAccepted(NamedTuple):
@@ -96,7 +95,7 @@ class _Undo(NamedTuple):
     base: int
     end: int
     was: tuple[tuple[int, ProducerState | None], ...]
-    """These are the earlier states of all producers that the batch changed or evicted."""
+    """The earlier states of all producers that the batch changed or evicted."""
 
 
 class ProducerTable:
@@ -118,8 +117,7 @@ class ProducerTable:
         """The effect of batches below this offset on the producers' state can no longer be undone
         in memory."""
         self._ahead: list[tuple[int, int, int, int]] = []
-        """These are the (offset, producer, epoch, sequence) of batches that are proposed but not
-        written."""
+        """The (offset, producer, epoch, sequence) of batches that are proposed but not written."""
 
     @only_reads
     def __len__(self) -> int:

@@ -22,9 +22,8 @@ class AbortedTransaction(NamedTuple):
 
     producer_id: int
     first_offset: int
-    """This is the offset of the transaction's first record."""
     last_offset: int
-    """This is the offset of the transaction's abort marker."""
+    """The offset of the abort marker."""
     oldest_offset: int
     """No transaction that ends after this one began before this offset. That lets a search for
     aborted transactions stop early."""
@@ -51,13 +50,11 @@ class LogTransactions:
 
     def __init__(self) -> None:
         self.open: dict[int, int] = {}
-        """This maps the producer id of each transaction that is open at the log's end to its first
-        offset."""
+        """The first offset of each transaction that is open at the log's end, by producer id."""
         self._undecided: OrderedDict[int, int] = OrderedDict()
-        """This has the first offset of each transaction that is open at the high watermark, by
-        producer id, lowest first."""
+        """The same for those that are open at the high watermark, lowest first."""
         self._events: list[_Event] = []
-        """These beginnings and ends of transactions are not committed yet."""
+        """Beginnings and ends of transactions that are not committed yet."""
         self._restored = 0
         """The open transactions were last loaded from a saved state as of this offset. The last
         stable offset is unknown until the high watermark has reached it."""
@@ -145,5 +142,4 @@ def marker_of(header: BatchHeader, batch: Buffer) -> EndTxnMarker | None:
 
 
 def is_abort(marker: EndTxnMarker | None) -> bool:
-    """Return whether `marker` aborts its transaction; False for None."""
     return marker is not None and marker.type is ControlType.ABORT

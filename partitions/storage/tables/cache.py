@@ -34,12 +34,12 @@ class TableCache:
         self.hits = 0
         self.misses = 0
         self.rebuilt = 0
-        """This counts the damaged indexes that were rebuilt."""
+        """The number of damaged indexes that were rebuilt."""
         self.has_catalogs = has_catalogs
-        """This returns whether the cluster's feature level allows logs to write `log.catalog`."""
+        """Returns whether the feature level allows `log.catalog`."""
         self.on_damage: Callable[[str, object], None] = lambda path, owner: None
-        """This is called when a read finds a damaged index, so that it can be rebuilt. It gets the
-        file's path, and the `CompactedFile` or `SegmentTables` to which the index belongs."""
+        """Called when a read finds a damaged index, to have it rebuilt; gets the path, and the
+        `CompactedFile` or `SegmentTables` that owns it."""
         self._tables: OrderedDict[Hashable, Table] = OrderedDict()
 
     def get(self, key: Hashable, load: Callable[[], T]) -> T:

@@ -51,9 +51,8 @@ twice the size of its valid ones."""
 _MAGIC = b"QCatl\x00\x00\x01"
 _FRAME = Struct("<8sII")
 _HEAD = Struct("<QQIq?I")
-"""This is the header of a segment's entry in `log.catalog`. It has the segment's base offset, the
-log's identity, the first batch's timestamp, `Segment.times_saved`, and the length of the summaries
-that follow."""
+"""A row's header: the segment's base offset, the log's identity, the first batch's timestamp,
+`Segment.times_saved`, and the length of the summaries that follow."""
 _NO_SPACE = (errno.ENOSPC, errno.EDQUOT, errno.EMFILE, errno.ENFILE)
 Birth = tuple[int, int]
 
@@ -137,12 +136,12 @@ class Catalog:
 
     def __init__(self, files: FileCache, directory: str, birth: Birth) -> None:
         self.waiting: deque[Segment] | None = None
-        """These sealed segments may need a new summary in `log.catalog`."""
+        """Sealed segments that may need a new row."""
         self._files = files
         self._path = directory
         self._birth = birth
         self._newest = -1
-        """`log.catalog` has no valid summary of a segment whose base offset is larger than this."""
+        """No segment with a larger base offset has a valid row."""
         self._stale_from: int | None = None
         self._limit = SLACK_BYTES
         """`log.catalog` is rewritten without its obsolete summaries when it exceeds this size.

@@ -1,5 +1,4 @@
-"""Summarizes and decodes *pages*: ranges of a segment's sidecar (its `.raft` file of Raft metadata
-and index), which are read from the disk on demand."""
+"""Summarizes and decodes *pages*: ranges of a sidecar that are read from the disk on demand."""
 
 from __future__ import annotations
 
@@ -25,25 +24,21 @@ matches a plausible length and kind in the record's header."""
 
 
 class SidecarPage(NamedTuple):
-    """The in-memory summary of one page, which is a range of whole records in a segment's `.raft`
-    file. The page reaches from the end of the one before to byte `end`."""
+    """The summary of a page: whole records from the end of the previous page to byte `end`."""
 
     end: int
     checksum: int
-    """This is the sum of the CRCs of the records in this range of a segment's `.raft` file. Records
-    of the sparse index are left out, because they can be rebuilt."""
+    """The sum of the records' CRCs, without those of the sparse index, which can be rebuilt."""
     limit: int
     """In this range of a segment's `.raft` file, records about Raft entries from this index on are
     ignored, because the log was truncated there after they were written."""
     point_index: int
     point_offset: int
     point_position: int
-    """This range of a segment's `.raft` file may hold entries of the sparse index. This is the byte
-    position of the batch to which the first of them points; 0 if there is none."""
+    """The byte position of the batch at the page's first index point; 0 if there is none."""
     point_max_before: int
     first_zero: int
-    """This is the Raft index of the first entry without Kafka records (such as a configuration) in
-    this range of a segment's `.raft` file; 0 if there is none."""
+    """The index of the page's first entry without offsets; 0 if there is none."""
     last_zero: int
     aborted_from: int
     """None of the aborted transactions that this range of a segment's `.raft` file lists begins
@@ -98,16 +93,14 @@ class PageContents:
 
     def __init__(self, first_index: int) -> None:
         self.first_index = first_index
-        """This is the Raft index of the segment's first entry."""
+        """The index of the segment's first entry."""
         self.points = SparseIndex()
         self.zeros: dict[int, ZeroEntry] = {}
-        """These are the Raft entries that have no Kafka records (such as configurations), by Raft
-        index and in order."""
+        """The entries without offsets, by index and in order."""
         self.aborted: list[Aborted] = []
-        """These are the aborted transactions, in the order of their markers."""
+        """In the order of their markers."""
         self.has_gaps = False
-        """This is true if damaged bytes were skipped while this range of a `.raft` file was
-        decoded."""
+        """Whether damaged bytes were skipped while the page was decoded."""
 
     @property
     def memory_bytes(self) -> int:

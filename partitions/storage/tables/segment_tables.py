@@ -68,29 +68,23 @@ class SegmentTables:
         self.path = path
         self.salt = salt
         self.pages = b""
-        """These are the `SidecarPage` summaries of the ranges in which the segment's `.raft` file
-        is read, packed with the struct PAGE, oldest first."""
+        """The `SidecarPage` summaries, packed with PAGE, oldest first."""
         self.paged_end = 0
         self.fresh = PageContents(first_index)
-        """This holds the newest records of the segment's `.raft` file, which are still in memory,
-        and the index points that are not written to it yet."""
+        """The sidecar's newest records, and the index points that are not written to it yet."""
         self.points_saved = 0
-        """This many of the in-memory index points (`fresh.points`) are already written to the
-        segment's `.raft` file."""
+        """How many of `fresh.points` are written to the sidecar."""
         self.kept: list[ZeroEntry] = []
-        """These entries always stay in memory: the CONFIG entries, and the CONTROL entries that a
-        restart must apply."""
+        """What always stays in memory: CONFIG entries, and the CONTROL entries that a restart must
+        apply."""
         self.has_aborted = False
-        """This is false only if the segment has no marker of an aborted transaction."""
+        """False only if the segment has no abort marker."""
         self.is_resident = False
-        """This is true if all records of the segment's `.raft` file stay in memory, instead of
-        being read on demand; see `keep_in_memory`."""
+        """Whether all of the sidecar stays in memory; see `keep_in_memory`."""
         self.version = 0
-        """This rises whenever the segment is truncated or its index is repaired, so that cached
-        parts of its `.raft` file are no longer used."""
+        """Rises with each truncation or repair, so that cached pages are no longer used."""
         self._checksum = 0
-        """This is the sum of the CRCs of the newest records of the segment's `.raft` file, which
-        are still in memory. Records of the sparse index are left out."""
+        """The sum of the CRCs of the records in `fresh`, without those of the sparse index."""
         self._last_zero = 0
         """After this Raft index, all of the segment's entries that have no Kafka records are in
         memory, so looking them up needs no disk read."""
