@@ -46,7 +46,7 @@ _AT: Final = DELIVER_AT.encode()
 _AFTER: Final = DELIVER_AFTER.encode()
 _NO_TIME: Final = -1
 _NULL: Final = 1
-"""This is the zigzag varint of -1, the length of a null key."""
+"""The zigzag varint of -1, the length of a null key."""
 
 
 def stamp_times(

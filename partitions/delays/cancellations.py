@@ -27,7 +27,7 @@ FORMER_CANCELLED_MAX: Final = 10_000
 """Below feature level 9, a partition can have at most this many cancelled records that are not due
 yet, because a single log entry has to hold them all."""
 PASSED_MAX: Final = 1000
-"""This many cancellations are remembered past their due time, so that a repeated request gets the
+"""How many cancellations are remembered past their due time, so that a repeated request gets the
 same response."""
 TIER_FACTOR = threshold(16, tiny=(1, 2))
 _PAGE_RECORDS: Final = CANCELLED_MAX // len(control_entries.CANCELLED_PAGES) + 1
@@ -46,8 +46,8 @@ class Cancellations:
     def __init__(self) -> None:
         self.due_by_offset: dict[int, int] = {}
         self.passed: dict[int, int] = {}
-        """This has the due times, by offset, of cancelled records that delivery or the log start
-        offset has recently gone past."""
+        """Due times, by offset, of cancelled records that delivery or the log start has recently
+        passed."""
         self._keys: list[Key] = []
         self._read: dict[int, bytes] = {}
         self._done = NO_PROGRESS
@@ -137,8 +137,7 @@ class CancellationWriter:
         self._entries = {kind: committed.get(kind) for kind in control_entries.CANCELLED_KINDS}
         self._is_needed = is_needed
         self._pages = list(control_entries.CANCELLED_PAGES)
-        """These are the ids of the log entries (pages) that store cancellations. The one that was
-        least recently checked for free space comes first."""
+        """Page ids, the one that was least recently checked for free space first."""
 
     def add(self, new: Mapping[int, int], write: Callable[[int, bytes], None]) -> None:
         """Store new cancellations of delayed records, given as due times by offset. This calls

@@ -25,9 +25,8 @@ from raftlog.cbor_schema import BOOL, Bytes, Int, Items, Maybe, tuple_of
 from raftlog.untrusted_cbor import decode_stored
 
 STEP, CANCELLED, REFUSED = 1, 2, 3
-"""These kinds of log entries store a delay topic's delivery progress, its cancelled records, and
-those that the target topic has refused. They are the only kinds at feature level 8, whose leaders
-ignore any other."""
+"""The kinds of entries for the progress of delivery, the cancelled records, and the refused ones.
+Feature level 8 has only these, and its leaders ignore any other."""
 CANCELLED_TIERS: Final = range(4, 7)
 CANCELLED_PAGES: Final = range(64, 128)
 CANCELLED_KINDS: Final = frozenset([CANCELLED, *CANCELLED_TIERS, *CANCELLED_PAGES])
@@ -45,25 +44,23 @@ _END_OF_BATCH: Final = -1
 
 
 class DeliveryPlan(NamedTuple):
-    """Describes the due records that a delay topic's leader is about to send to the target topic
-    together.
+    """The due records that the leader is about to send to the target together.
 
     They are the records that the delivery progress `after` covers and the previous progress does
     not, except cancelled and refused ones.
     """
 
     group: int
-    """This is the Raft group of the target partition."""
+    """The Raft group of the target partition."""
     time_ms: int
-    """This is the leader's wall-clock time when it chose the records to deliver. All of them were
-    due by then."""
+    """The leader's wall-clock time when it chose the records, all of which were due by then."""
     after: DeliveryProgress
     refused: tuple[int, ...]
     """The records at these offsets of the delay topic are left out of the delivery, because the
     target topic refuses them."""
     layout: bytes | None = None
-    """This lists which offsets of the delay topic go into each batch for the target topic (see
-    `encode_layout`). It is None below feature level 9, where a delivery is always one batch."""
+    """Which offsets go into each batch (`encode_layout`). None below feature level 9, where a
+    delivery is always one batch."""
     is_retry: bool = False
     """If this is set, the delivery consists of records that the target topic refused earlier, and
     that are now retried. The field `layout` has their offsets."""
@@ -75,8 +72,8 @@ class DeliveryStep(NamedTuple):
     number: int = 0
     done: DeliveryProgress = NO_PROGRESS
     plan: DeliveryPlan | None = None
-    """This describes the delivery in flight, if any, which may or may not have reached the target
-    topic. The field `number` is the sequence number of its last batch."""
+    """The delivery in flight, which may or may not have reached the target. `number` is the
+    sequence number of its last batch."""
 
 
 class DeliveryRefusal(NamedTuple):

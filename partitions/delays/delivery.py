@@ -56,7 +56,7 @@ follows within this time, a separate log entry records it."""
 SLEEP_MAX_US: Final = 500_000
 """Delivery rereads the wall clock at least this often while records wait, because it may jump."""
 AGAIN_US: Final = 20_000
-"""This is the backoff after a first failed delivery. It doubles with each further failure."""
+"""The backoff after a first failed delivery. It doubles with each further failure."""
 AGAIN_MAX_US: Final = 1_000_000
 PATIENCE_US: Final = 5_000_000
 """Delivery failures are reported only after this long, because a change of leader takes less."""
@@ -101,24 +101,21 @@ class PartitionDelivery:
         self._targets = targets
         self._totals = totals
         self._unsent = state.step.plan
-        """This describes the delivery in flight until the target topic has committed its batches,
-        and is None afterwards."""
+        """The plan in flight, until the target has committed its batches."""
         self._batches: dict[int, PackedBatch] | None = None
-        """These are the batches of the delivery in flight, by sequence number. None means that they
-        are not built yet."""
+        """The plan's batches by sequence number; None until they are built."""
         self._may_have_arrived = True
         """Whether the target topic may have received, or may still receive, any batch of the
         delivery in flight. It starts True, because an earlier leader may have sent these
         batches."""
         self._last_sequences: dict[int, int] = {}
-        """This caches the sequence number of the last batch that the target partition has received
-        from this delay topic, keyed by the target's Raft group. Any failed delivery clears it."""
+        """The last sequence number that each target partition has from here, by its Raft group. Any
+        failed delivery clears this cache."""
         self._retries: dict[int, Retry] = {}
         self._was_retry = False
         self._began_us = self._not_before_us = self._failed_us = 0
         self._failure = ""
-        """This is the latest error once delivery has been failing for PATIENCE_US, and otherwise
-        empty."""
+        """The latest error, once delivery has been failing for PATIENCE_US; otherwise empty."""
         self._backoff = Backoff(AGAIN_US, AGAIN_MAX_US)
         self._news = Wakeup(reactor)
         self._task = Task(

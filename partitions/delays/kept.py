@@ -36,10 +36,9 @@ class KeptRecords:
 
     def __init__(self, committed: Mapping[int, bytes], write: Callable[[int, bytes], None]) -> None:
         self.rows: dict[int, DeliveryRefusal] = {}
-        """These describe the records that the target topic has refused, by offset. Only final
-        refusals are here: delivery has gone past their records."""
+        """The final refusals, by offset: delivery has gone past their records."""
         self.undecided: dict[int, DeliveryRefusal] = {}
-        """These refusals are not final, because delivery has not gone past their records yet."""
+        """Refusals whose records delivery has not gone past yet."""
         self._write = write
         self._pages: dict[int, dict[int, DeliveryRefusal]] = {}
         self._page_of: dict[int, int] = {}

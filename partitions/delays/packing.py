@@ -19,8 +19,8 @@ from partitions.records import HEADER_BYTES, Codec
 _RECORD_BYTES: Final = 9
 """A record takes at most this many bytes in a batch, besides its key, value and headers."""
 _STRONGER: Final = ((Codec.GZIP, None), (Codec.ZSTD, 9))
-"""These codecs and levels are tried on a batch that is too large, because its producer may have
-compressed better than the broker's default. Higher levels would take seconds."""
+"""Codecs and levels to try on a batch that is too large, since its producer may have compressed
+better than the broker's default. Higher levels would take seconds."""
 _origin_of = attrgetter("origin")
 
 

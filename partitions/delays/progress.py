@@ -27,9 +27,8 @@ UNBOUNDED: Final = 2**63 - 1
 FIRST_KEY: Final[Key] = (-1, -1)
 LAST_KEY: Final[Key] = (UNBOUNDED, UNBOUNDED)
 STEPS_MAX: Final = 16
-"""This limits the number of `ProgressStep`s that describe which records are delivered. Records that
-arrive out of due order add steps. At the limit, the due records at the offsets already covered are
-delivered before any newer one."""
+"""The most `ProgressStep`s of a partition; records that arrive out of due order add them. At the
+limit, due records at the offsets already covered are delivered before any newer one."""
 STORED_STEPS_MAX: Final = 2 * STEPS_MAX
 """Stored delivery progress may have up to this many `ProgressStep`s. That exceeds STEPS_MAX because
 a restored or mirrored delay topic has an extra step for the original's log start offset."""

@@ -29,8 +29,7 @@ from raftlog.seams import Reactor
 from raftlog.tasks import Task
 
 _TASK_NAME = "waiting rooms"
-"""This name of the delay topics' background task is the value of a metric's label. So it keeps the
-spelling of earlier releases, in which delay topics were called waiting rooms."""
+"""The value of a metric's label, so it keeps the old word for delay topics."""
 
 
 class DelayPartition:

@@ -42,12 +42,11 @@ class LeaderState:
         self._is_closed = False
         self._kept = KeptRecords(committed, self._write)
         self._cancelling: dict[int, int] = {}
-        """These cancellations, as due times by offset, are proposed but may not be committed
-        yet."""
+        """Due times, by offset, of cancellations that are proposed but may not be committed yet."""
         self._cancellation_writer = CancellationWriter(committed, self.is_cancelled)
         self._uncommitted = 0
         self._after_last: list[Callable[[bool], None]] = []
-        """These callbacks learn whether the most recently proposed control entry was committed."""
+        """Callbacks that learn whether the last proposed control entry was committed."""
 
     @property
     def is_current(self) -> bool:

@@ -34,8 +34,7 @@ _ISO: Final = re.compile(
     r" ?(Z|[+-]\d\d(?::?\d\d)?)?(?:\[[\w/+:-]+\])?",
     re.ASCII,
 )
-"""This matches an ISO 8601 time, also with the zone name in brackets that Java's ZonedDateTime
-adds."""
+"""An ISO 8601 time, also with the zone name in brackets that Java's ZonedDateTime adds."""
 _DATE_AS_DIGITS: Final = re.compile(r"(19|2[0-2])\d\d(0[1-9]|1[0-2])[0-3]\d[0-2]\d[0-5]\d")
 _AT_HEADER: Final = "the header " + DELIVER_AT
 _AFTER_HEADER: Final = "the header " + DELIVER_AFTER

@@ -59,20 +59,18 @@ class WaitingRecords:
     def __init__(self, replica: PartitionReplica, index: DueIndex) -> None:
         self.cancellations = Cancellations()
         self.done = NO_PROGRESS
-        """This describes the records that no longer wait for delivery, according to the committed
-        delivery progress and the log start offset."""
+        """The records that no longer wait, by the committed progress and the log start offset."""
         self._replica = replica
         self._index = index
         self._step_entry: bytes | None = None
         self._times: dict[int, int] = {}
-        """This caches the due times, by offset, of the records that `due_ms` has read last."""
+        """Due times, by offset, of the records that `due_ms` has read last."""
         self._held: list[Key] = []
         self._held_end = 0
         """The delayed records from the last stable offset up to this offset have been read into
         `_held`, which has their (due time, offset)."""
         self._held_behind: list[int] = []
-        """This has the last stable offset and the first offsets of the open transactions, as of the
-        last time that the records behind those transactions were read into `_held`."""
+        """The last stable offset and the open transactions' first offsets when `_held` was read."""
 
     def follow(self) -> None:
         """Update which delayed records count as delivered or cancelled, from the Raft entries that

@@ -1,5 +1,4 @@
-"""Translates the exceptions of the library obstore into `ObjectStoreError`s that contain no
-credentials.
+"""Translates obstore's exceptions into `ObjectStoreError`s that contain no credentials.
 
 The library's text has the request's URL, which may hold a signature, and the server's response,
 which may repeat the access key. So only three things are taken from it: the HTTP status, the
@@ -30,8 +29,8 @@ _OF_CREDENTIALS = re.compile(
 _EMPTY_RANGE = re.compile(r'StartTooLarge|"bytes 0--1/0"')
 _OF_CHECKSUMS = re.compile(r"content-?md5|x-amz-checksum|object lock", re.IGNORECASE)
 _NO_OBJECT = re.compile(r"NoSuchKey|BlobNotFound|specified blob does not exist|\(code: 404\)")
-"""This matches the error texts that mean a missing object. The last alternative is what Azure
-returns for one missing key in a request that deletes many."""
+"""Error texts that mean a missing object. The last is Azure's, for one missing key in a request
+that deletes many."""
 _RETAINED = re.compile(r"BlobImmutableDue|blob is immutable|RetentionPolicyNotMet|WORM protected")
 _NO_BUCKET = ("NoSuchBucket", "ContainerNotFound")
 _REGION = "the bucket is in another region: set {names.region}"

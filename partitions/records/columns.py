@@ -16,7 +16,7 @@ from partitions.records.record import invalid, read_varint
 from raftlog.types import Buffer
 
 _NULL = 1
-"""This byte is the zigzag encoding of -1, the length of a null key or value."""
+"""The zigzag encoding of -1, the length of a null key or value."""
 
 
 class Columns(NamedTuple):

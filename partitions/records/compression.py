@@ -28,8 +28,7 @@ data, three bytes yield at most 64 (snappy's format description, section 2.2).""
 
 _LZ4_MAGIC = b"\x04\x22\x4d\x18"
 _LZ4_INDEPENDENT_BLOCKS = 0x20
-"""This bit of an LZ4 frame's FLG byte, which follows the magic, says that blocks do not refer to
-earlier ones."""
+"""The bit of an LZ4 frame's FLG byte, after the magic, for blocks that refer to no earlier ones."""
 
 _XERIAL_MAGIC = b"\x82SNAPPY\x00"
 _XERIAL_HEAD = struct.Struct(">8sii")
@@ -49,7 +48,7 @@ class Codec(IntEnum):
 
 LAST_CODEC = Codec.ZSTD.value
 DEFAULT_LEVELS = {Codec.GZIP: -1, Codec.LZ4: 9, Codec.ZSTD: 3}
-"""These are Kafka's default compression levels, for the codecs that have levels."""
+"""Kafka's defaults, for the codecs that have levels."""
 
 
 def compress(codec: Codec, data: Buffer, level: int | None = None) -> Buffer:

@@ -21,5 +21,5 @@ left out.
 No other header has this information, so readers match these texts, and they must not change.
 """
 REPLAY_GROUP: Final = "quorate-replay."
-"""This prefix plus a topic's name is the consumer group whose offsets record which dead letters
-have been replayed."""
+"""With a topic's name appended, the consumer group whose offsets record which dead letters have
+been replayed."""

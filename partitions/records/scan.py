@@ -28,7 +28,7 @@ TIMESTAMP_MAX = 2**63 - 1
 START_BYTES = 5
 """Schema-aware serializers begin a key or value with this many bytes: a zero, and the schema id."""
 _NULL = 1
-"""This byte is the zigzag encoding of -1, the length of a null key or value."""
+"""The zigzag encoding of -1, the length of a null key or value."""
 
 
 class Scanned(NamedTuple):

@@ -91,8 +91,6 @@ def _check_counts(header: BatchHeader, size: int) -> None:
 
 
 def _check_producer(header: BatchHeader) -> None:
-    """Check that a batch with a producer id has an epoch and, unless it is a marker, a sequence,
-    and that a transactional batch has a producer id."""
     if header.producer_id < 0:
         if header.attributes & (CONTROL | 0x10):
             raise KafkaError(ErrorCode.INVALID_RECORD, "a transactional batch has no producer id")
@@ -106,8 +104,7 @@ def _check_producer(header: BatchHeader) -> None:
 
 
 def stamp(batch: bytearray | memoryview, base_offset: int, leader_epoch: int) -> None:
-    """Write the base offset and the leader epoch into a batch's header, in place. `batch` must be
-    writable. The CRC does not cover these fields, so it stays valid."""
+    """Write the base offset and the leader epoch in place. The CRC does not cover them."""
     _PUT_OFFSET(batch, 0, base_offset)
     _PUT_EPOCH(batch, LEADER_EPOCH_AT, leader_epoch)
 
@@ -121,8 +118,7 @@ def set_append_time(batch: bytearray | memoryview, timestamp_ms: int) -> None:
 
 
 def set_create_time(batch: bytearray | memoryview, max_timestamp_ms: int) -> None:
-    """Mark the batch as having CreateTime, set its maximum timestamp, and recompute its CRC in
-    place."""
+    """Mark the batch as CreateTime, set its maximum timestamp, and recompute its CRC in place."""
     (attributes,) = _GET_ATTRIBUTES(batch, ATTRIBUTES_AT)
     _PUT_ATTRIBUTES(batch, ATTRIBUTES_AT, attributes & ~APPEND_TIME)
     _PUT_OFFSET(batch, MAX_TIMESTAMP_AT, max_timestamp_ms)
@@ -130,12 +126,10 @@ def set_create_time(batch: bytearray | memoryview, max_timestamp_ms: int) -> Non
 
 
 def write_crc(batch: bytearray | memoryview) -> None:
-    """Recompute a batch's CRC32C, which covers everything after that field, and write it in
-    place."""
+    """Recompute a batch's CRC32C in place. It covers everything after its own field."""
     _PUT_CRC(batch, CRC_AT, crc32c(memoryview(batch)[ATTRIBUTES_AT:]))
 
 
 def crc_matches(batch: Buffer, header: BatchHeader) -> bool:
-    """Return whether a batch's stored CRC matches its content, without the other checks of
-    `validate_batch`."""
+    """Check only the CRC, without the other checks of `validate_batch`."""
     return bool(crc32c(memoryview(batch)[ATTRIBUTES_AT : header.size]) == header.crc)

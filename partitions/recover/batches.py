@@ -30,8 +30,7 @@ BATCH_BYTES_MAX = 256 * 1024 * 1024
 """A batch is never read with a larger size. This is more than a request can hold, and keeps a
 damaged length field from deciding how much is read."""
 KEPT_BYTES = 128
-"""This many bytes of a damaged batch are kept for inspection, which is enough for a transaction
-marker."""
+"""How much of a damaged batch is kept for inspection: enough for a transaction marker."""
 _SEARCH_BYTES = 1024 * 1024
 _SECTOR_BYTES = 512
 _UNCOVERED = Struct(">qiib")
@@ -186,8 +185,8 @@ class CompactedScan(FileScan):
     def __init__(self, file: File, path: str, base: int, end: int, index: FileIndex | None) -> None:
         super().__init__(file, path, base, end)
         self._offsets: dict[int, int] = {}
-        """This maps a batch's position to its true base offset where the header has a wrong one, or
-        to -1 if the offset is unknown."""
+        """The true base offsets of batches whose header has a wrong one, by position; -1 if
+        unknown."""
         if index is not None:
             starts = [
                 index.points.point(number).position for number in range(-1, len(index.points))

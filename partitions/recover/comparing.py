@@ -1,5 +1,4 @@
-"""Compares the replicas of a Raft group on the brokers that have survived the loss of its majority,
-and finds the most up-to-date one."""
+"""Compares the surviving replicas of a Raft group, and finds the most up-to-date one."""
 
 from __future__ import annotations
 
@@ -16,20 +15,18 @@ from raftlog.types import METADATA_GROUP, Configuration, ReplicaId
 
 
 class ReplicaComparison(NamedTuple):
-    """Compares this data directory's replica of one Raft group with those of the other surviving
-    brokers."""
+    """How this directory's replica of one Raft group compares with the other survivors'."""
 
     copy: LocalReplica
-    """This is the replica in the data directory on which the command runs."""
+    """The replica in the directory on which the command runs."""
     best: tuple[int, ...]
-    """These brokers have the most up-to-date replica. This broker comes first if it is among
-    them."""
+    """The brokers with the most up-to-date replica; this one first, if it is among them."""
     best_rank: tuple[int, int]
-    """This is the (term, index) of the last entry in the most up-to-date replica."""
+    """The (term, index) of that replica's last entry."""
     present: tuple[ReplicaId, ...]
-    """These are the voters whose intact replicas took part in the comparison."""
+    """The voters whose intact replicas were compared."""
     configuration: Configuration
-    """This is the newest Raft configuration in the most up-to-date replica."""
+    """The newest one in the most up-to-date replica."""
     preferred: int | None = None
     """If set, this other broker has an equally up-to-date replica, and the operator has to force
     that one instead."""

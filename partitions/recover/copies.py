@@ -48,8 +48,7 @@ AHEAD_OF_ITS_LOG = (
 
 
 class LocalReplica(NamedTuple):
-    """Describes the replica of one Raft group that was found in a stopped broker's data
-    directory."""
+    """The replica of one Raft group in a stopped broker's data directory."""
 
     group: int
     topic: str | None
@@ -60,12 +59,12 @@ class LocalReplica(NamedTuple):
     """The log starts at this position, so everything before it was committed. The actual commit
     index is unknown."""
     last: LogPosition
-    """This is the position of the log's last entry. Its offset is the next one to be assigned."""
+    """The log's last entry. Its offset is the next one to be assigned."""
     configuration: Configuration
-    """This is the newest Raft configuration in the log, committed or not."""
+    """The newest one in the log, committed or not."""
     offline: str
-    """This says why the replica is offline or cannot be opened; its positions are then unknown. It
-    is empty for an intact replica."""
+    """Why the replica is offline or cannot be opened, in which case its positions are unknown;
+    empty if it is intact."""
 
     @property
     def name(self) -> str:
@@ -107,24 +106,22 @@ class LocalReplica(NamedTuple):
 
 
 class ExaminedDirectory(NamedTuple):
-    """The properties and the replicas that `examine` has found in a stopped broker's data
-    directory."""
+    """What `examine` has found in a stopped broker's data directory."""
 
     properties: Properties
     copies: tuple[LocalReplica, ...]
-    """These are the directory's replicas, ordered by the id of their Raft group."""
+    """Ordered by Raft group."""
 
 
 class Opened(NamedTuple):
-    """A stopped broker's data directory whose write-ahead log is open for writing. The caller has
-    to close it."""
+    """A data directory whose write-ahead log is open for writing. The caller must close it."""
 
     wal: Wal
     logs: dict[int, GroupLog]
-    """These are the open logs of the intact replicas, by Raft group."""
+    """The open logs of the intact replicas, by Raft group."""
     copies: dict[int, LocalReplica]
     known: Mapping[int, RecoveredGroup] = {}
-    """This has every Raft group, opened or not, as the write-ahead log had recorded it."""
+    """Every Raft group, opened or not, as the write-ahead log had recorded it."""
 
     def write(self) -> None:
         """Write and sync the records that are staged in the write-ahead log."""

@@ -19,15 +19,13 @@ from raftlog.types import METADATA_GROUP
 
 
 class Following(NamedTuple):
-    """The planned changes to a surviving broker's data directory, which let it rejoin the cluster
-    after a forced recovery on another broker."""
+    """The planned changes that let a survivor rejoin after a forced recovery on another broker."""
 
     properties: Properties
-    """These will be the data directory's properties after the change."""
+    """As they will be after the change."""
     retired: tuple[LocalReplica, ...]
-    """These replicas in this directory are given up, because their Raft groups were recovered by
-    force on another broker and continue without them. Those of partitions go offline, and that of
-    the metadata log is removed."""
+    """Replicas to give up, because their groups were forced elsewhere and continue without them.
+    Those of partitions go offline, and that of the metadata log is removed."""
 
 
 def plan_follow(here: ExaminedDirectory, report: RecoveryReport) -> Following:

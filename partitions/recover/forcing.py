@@ -46,19 +46,17 @@ from raftlog.volumes import usable_bytes
 
 
 class Forced(NamedTuple):
-    """The plan for a forced recovery, which makes this directory's replicas the only voters of
-    their Raft groups."""
+    """The plan to make this directory's replicas the only voters of their Raft groups."""
 
     properties: Properties
-    """These will be the data directory's properties after the recovery."""
+    """As they will be after the recovery."""
     copies: tuple[LocalReplica, ...]
-    """These are the replicas that are to become the only voters of their Raft groups, as they are
-    before the recovery."""
+    """The replicas to force, as they are before the recovery."""
     terms: tuple[int, ...]
     """For each replica in `copies`, this is the Raft term of the configuration entry that makes
     that replica the only voter."""
     salvages: tuple[Salvage, ...] = ()
-    """These are the plans for rebuilding those forced replicas that are damaged."""
+    """The plans for rebuilding those that are damaged."""
 
 
 def plan_salvages(

@@ -47,8 +47,7 @@ class Abort(NamedTuple):
 
 class _Doubt(NamedTuple):
     gaps: tuple[OffsetGap, ...]
-    """These are the ranges of lost offsets in a damaged log that may have held a transaction's
-    commit or abort marker."""
+    """The lost offsets that may have held the transaction's marker."""
     producer_id: int
     first_offset: int
     is_certain: bool
@@ -67,8 +66,8 @@ class LostMarkers:
         self._aborted_at = {each[:2]: each.last_offset for each in remains.aborted}
         self._doubts: dict[int, _Doubt] = {}
         self._followed: list[_Doubt] = []
-        """These transactions have lost their commit or abort marker in a damaged part of the log,
-        and their producers have written again after that part."""
+        """Transactions that have lost their marker, and whose producers have written again
+        since."""
         self._last_batches: dict[int, OffsetGap] = {}
         self.replaced: list[OffsetGap] = []
         """After a call of `aborts`, these are the offsets of intact batches that are given up,

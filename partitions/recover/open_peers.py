@@ -22,7 +22,7 @@ from raftlog.types import METADATA_GROUP, EntryKind, LogPosition
 from raftlog.wal.wal import WAL_SEGMENT_BYTES
 
 PROTECTED = "peers.protected"
-"""This empty file exists in every data directory whose broker has run with `peer.secret` or TLS."""
+"""An empty file in every data directory whose broker has run with `peer.secret` or TLS."""
 _READ_BYTES = 1024 * 1024
 
 

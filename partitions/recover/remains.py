@@ -58,8 +58,8 @@ class OffsetGap(NamedTuple):
     base: int
     end: int
     damages: tuple[DamagedBytes, ...]
-    """These are the damaged bytes where the batches should be. There are none if the file is
-    missing, or ends before the gap."""
+    """The bytes where the batches should be; none if the file is missing, or ends before the
+    gap."""
 
 
 class Remains:
@@ -74,18 +74,15 @@ class Remains:
         self._names = fs.listdir(path)
         self._term_max = known.hard_state.term
         self._terms: list[tuple[int, int]] = []
-        """These (offset, term) pairs say where each term begins. Both numbers rise."""
+        """The (offset, term) at which each term begins. Both numbers rise."""
         self._zeros: list[Entry] = []
         self._sealed: dict[int, int] = {}
-        """This maps the base offset of each segment that is known to be complete to its end
-        offset."""
+        """The end offset of each segment that is known to be complete, by base offset."""
         self._starts: dict[int, Start] = {}
         self.aborted: list[AbortedTransaction] = []
-        """These are the aborted transactions that can still be read from the `.raft` files, which
-        hold each segment's Raft and transaction metadata."""
+        """Those that can still be read from the sidecars."""
         self.unsure: set[int] = set()
-        """These are the base offsets of the segments whose `.raft` sidecar files are damaged or
-        missing."""
+        """The base offsets of the segments whose sidecars are damaged or missing."""
         self.bases = sorted({int(x[1]) for x in map(_SEGMENT.fullmatch, self._names) if x})
         for base in self.bases:
             self._read_sidecar(base)

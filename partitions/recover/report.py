@@ -17,16 +17,14 @@ VERSION = 1
 
 
 class RecoveryReport(NamedTuple):
-    """Describes one broker's data directory and its forced recovery, if any, for the other
-    surviving brokers."""
+    """One broker's data directory and its forced recovery, if any, for the other survivors."""
 
     properties: Properties
-    """These are the directory's properties, after the forced recovery if there was one."""
+    """After the forced recovery, if there was one."""
     copies: tuple[LocalReplica, ...]
-    """These are all replicas in the directory, as they were before the forced recovery."""
+    """All replicas in the directory, as they were before the forced recovery."""
     forced: tuple[int, ...] = ()
-    """These are the ids of the Raft groups in which a forced recovery has made this broker the only
-    voter."""
+    """The Raft groups in which the recovery has made this broker the only voter."""
 
 
 def encode_report(report: RecoveryReport, plan: Forced | None = None) -> dict[str, Any]:

@@ -39,16 +39,14 @@ NAME_CHARACTERS_MAX = 200
 
 
 class Restoring(NamedTuple):
-    """The plan for preparing one data directory of a cluster that is restored from volume
-    snapshots."""
+    """The plan for preparing one data directory that was restored from a volume snapshot."""
 
     name: str
     properties: Properties
-    """These will be the data directory's properties after the change, with the new recovery id."""
+    """As they will be after the change, with the new recovery id."""
     copies: tuple[LocalReplica, ...]
     is_done: bool
-    """This is true if the data directory has already been prepared for the restore with this name,
-    so that there is nothing to change."""
+    """Whether the directory is already prepared for the restore of this name."""
 
 
 def plan_restore(here: ExaminedDirectory, name: str) -> Restoring:

@@ -44,12 +44,10 @@ _CONFIG = LogConfig(segment_ms=-1)
 
 
 class Salvage(NamedTuple):
-    """The plan for rebuilding one damaged replica: what is lost, what is fetched from the object
-    store, and which transactions are aborted."""
+    """The plan for rebuilding a damaged replica: what is lost, fetched and aborted."""
 
     copy: LocalReplica
-    """This is the damaged replica, with the positions and the voters that could still be read from
-    it."""
+    """The damaged replica, with the positions and voters that could still be read."""
     originals: str
     """The damaged files are moved to this directory, and kept there."""
     lost: tuple[OffsetGap, ...]

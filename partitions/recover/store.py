@@ -46,7 +46,7 @@ previous recovery."""
 NO_COPY: Final = LocalReplica(
     STORE_GROUP, None, -1, NO_HARD_STATE, ZERO_POSITION, ZERO_POSITION, Configuration(()), ""
 )
-"""This placeholder stands for the key-value store's replica on a broker that has none."""
+"""Stands for the store's replica on a broker that has none."""
 
 
 def copy_of_store(here: ExaminedDirectory) -> LocalReplica:

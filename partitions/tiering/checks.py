@@ -22,8 +22,8 @@ class ObjectDamaged(ObjectStoreError):
     def __init__(self, key: str, reason: str, chunks: range) -> None:
         super().__init__(f"the object {key} is damaged: {reason}")
         self.chunks = chunks
-        """This range has the number of the segment's one chunk (of 1 MiB) whose checksum is wrong.
-        It is empty if the damaged object is the segment's index."""
+        """The number of the one chunk (of 1 MiB) whose checksum is wrong; empty for a damaged
+        index."""
 
 
 async def fault_of(store: ObjectStore, segment: RemoteSegment) -> str:

@@ -68,14 +68,13 @@ class UploadStop(NamedTuple):
     covers those that were shown. It is empty if the cluster does not own the folder: then the
     uploads cannot be resumed this way."""
     folder: str
-    """This is the topic's folder in the object store."""
+    """The topic's folder in the object store."""
 
 
 class _Found(NamedTuple):
     head: Head | None
     end: int
-    """This is the highest end offset of the segments that a listing of the partition's folder in
-    the object store has found."""
+    """The highest end offset of the segments in a listing of the partition's folder."""
 
 
 def new_serial(replica: PartitionReplica, around: Surroundings) -> int:
@@ -104,8 +103,8 @@ class Claim:
         operator passed (`UploadStop.id`); otherwise it is empty. It approves deleting the objects
         in the partition's folder that its log does not list."""
         self.discards = False
-        """This is true while the partition's folder in the object store still has objects that its
-        log does not list, and whose deletion an operator has approved."""
+        """Whether the folder still has objects that the log does not name, and whose deletion an
+        operator has approved."""
         self._accepted_us = 0
         self._replica = replica
         self._prefix = prefix

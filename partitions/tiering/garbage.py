@@ -24,20 +24,18 @@ from partitions.storage.remote.segments import RemoteList, parse_key
 
 
 class RemoteGarbage(NamedTuple):
-    """Decides which objects of a partition may be deleted, from the committed state that its leader
-    has seen in its own term."""
+    """Decides which objects may be deleted, from what a leader saw committed in its own term."""
 
     prefix: str
     term: int
     log_start: int
     segments: RemoteList
     head: Head
-    """This is the version, as (term, number), of the manifest (the stored list of the partition's
-    segments) that the leader has written last. Manifests with a lower version may be deleted. If
-    tiering is off, it is one higher, so that all are deleted."""
+    """The (term, number) of the leader's last manifest; lower ones may be deleted. If tiering is
+    off, it is one higher, so that all are deleted."""
     serial: int
-    """This is the serial number in the keys of the leader's current uploads. Its uploads with a
-    lower one may be deleted, unless `segments` lists them."""
+    """The serial number in the keys of the leader's current uploads. Its uploads with a lower one
+    may be deleted, unless `segments` lists them."""
 
     def has(self, key: str) -> bool:
         """Return whether the object `key` may be deleted. That is never so for an object in another

@@ -103,7 +103,7 @@ class TierLeader:
         self.term = replica.leader_epoch
         self.facts = facts
         self.bad: dict[RemoteSegment, str] = {}
-        """This maps each segment with a missing or damaged object to a message about the fault."""
+        """What is wrong with each segment that has a missing or damaged object."""
         self._prefix = prefix
         self._around = around
         self._writer = ManifestWriter(around.store, prefix, self.term)
@@ -118,13 +118,13 @@ class TierLeader:
         self.jobs = *own, *self._scrub.jobs
         self._serial = new_serial(replica, around)
         self._is_off = False
-        """This is true once the controller has confirmed that tiering is off for the topic, and the
-        log's list of remote segments is empty."""
+        """Whether the controller has confirmed that tiering is off, and the log names no
+        segment."""
         self._turns_off = False
         self._namings = 0
-        """This counts the log entries that announce uploaded segments (`Uploaded`), and are
-        proposed but not committed yet. While there are any, the leader does not propose to turn
-        tiering off; while it proposes that (`_turns_off`), it announces no uploads."""
+        """How many `Uploaded` entries are proposed but not committed. While there are any, the
+        leader does not propose to turn tiering off; while it proposes that (`_turns_off`), it names
+        no uploads."""
         self._transfer: ObjectUpload | None = None
         self._restore: TieredRestore | None = None
         self._described: _Description | None = None
@@ -144,9 +144,8 @@ class TierLeader:
         """The leader lists its partition's whole folder now and then, page by page, to find
         unneeded objects. That listing continues after this key; None if none is under way."""
         self._checked_us = 0
-        """This is when the leader last checked the object store for a manifest (a list of the
-        partition's segments) that supersedes its own, which would mean that someone else writes
-        there."""
+        """When the leader last looked for a manifest above its own, which would mean that someone
+        else writes to the folder."""
 
     @property
     def leads(self) -> bool:

@@ -33,14 +33,13 @@ class MoveCheck:
         self._present = present
         self._new = new
         self._compared: dict[str, int] = {}
-        """This maps each partition's folder to the offset below which all its segments were found
-        in the object store at the new URL."""
+        """By partition folder, the offset below which all segments were found at the new URL."""
         self._is_long = self._has_advanced = False
         self._ended_us: int | None = None
         self._workers = self._partitions_left = 0
         self._doubts: list[str] = []
-        """These messages describe objects that are missing at the object store's new URL. Each
-        stays here while the broker checks whether the object is missing at the present URL too."""
+        """Messages about objects that the new URL lacks, while it is checked whether the present
+        one lacks them too."""
         self._problem = ""
         self._done: Callable[[str], None] = lambda problem: None
 

@@ -41,12 +41,11 @@ class OwnerToken(NamedTuple):
 
 
 class Stored(NamedTuple):
-    """The newest owner token that a listing of the object store has found; None if there is
-    none."""
+    """The newest token that a listing has found, if any."""
 
     newest: OwnerToken | None = None
     modified_ms: int = 0
-    """This is when the newest token was written, by the object store's clock."""
+    """When it was written, by the object store's clock."""
 
 
 def owner_folder(cluster_id: str) -> str:

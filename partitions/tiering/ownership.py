@@ -75,23 +75,20 @@ _NO_CONTROLLER: Final = "without a controller, it is unknown which cluster owns 
 
 
 class ClusterAccess(NamedTuple):
-    """The facts and callbacks through which tiered storage reads and changes the cluster's
-    metadata."""
+    """What tiered storage needs to read and change the cluster's metadata."""
 
     cluster_id: str
     recovery: str
-    """This is the recovery id in `meta.properties`, which a forced recovery or a restore
-    changes."""
+    """The recovery id in `meta.properties`, which a forced recovery or a restore changes."""
     url: Callable[[], str | None]
     image: Callable[[], MetadataImage]
     catch_up: Callable[[OnDone], None]
     is_controller: Callable[[], bool]
     forget: Callable[[bytes], None]
-    """This tells the controller that a deleted topic has no objects any more."""
+    """Tells the controller that a deleted topic has no objects any more."""
     set_token: Callable[[bytes | None, OwnerTokenSet, OnDone], None]
-    """This replaces the token in the metadata by which the cluster proves that it owns its folder
-    in the object store, if the present token equals the first argument. It calls back with True
-    once the change is committed."""
+    """Replaces the owner token in the metadata if it equals the first argument, and calls back with
+    True once that is committed."""
 
 
 def removal_wait_us(limits: TieringLimits) -> int:
@@ -127,11 +124,10 @@ class Ownership:
         """Prepare to track whether this cluster owns its folder in `store`. `on_change` is called
         when this broker becomes allowed to write there."""
         self.refusal = ""
-        """This tells why the cluster does not own its folder in the object store. It is empty if
-        the cluster does, or if that is not known yet."""
+        """Why the cluster does not own its folder; empty if it does, or if that is not known
+        yet."""
         self.failure = ""
-        """This is the error of the last attempt to check or renew the token by which the cluster
-        proves that it owns its folder in the object store; empty if that succeeded."""
+        """The error of the last attempt to check or renew the token; empty if it succeeded."""
         self._reactor = reactor
         self._store = store
         self._cluster = cluster
@@ -144,12 +140,10 @@ class Ownership:
         self._wakeup = Wakeup(reactor)
         self._has_begun = self._is_needed = self._is_tidying = False
         self._first: OwnerTokenSet | None = None
-        """This is the cluster's owner token (its proof that it owns its folder in the object
-        store), as the metadata had it when this broker registered."""
+        """The token that the metadata had when this broker registered."""
         self._seen: OwnerTokenSet | None = None
         self._compared_us: int | None = None
-        """This is the start time of the last check of the object store that found no other cluster
-        owning this cluster's folder."""
+        """When the last check began that found no other owner."""
         self._unopposed_us: int | None = None
         """Since this time, no check of the object store has found another cluster owning this
         cluster's folder. It is None before the first check, and while another cluster is the
@@ -161,8 +155,8 @@ class Ownership:
         """After a start, a cluster deletes no objects for some minutes, in case it is a copy of a
         running cluster. This is true once that time is over, or if no wait was needed."""
         self._held: tuple[int, str] | None = None
-        """These are the owner token's generation (which rises with each take-over) and the object
-        store's URL, as of the last time that this broker saw its cluster as the owner."""
+        """The token's generation, which rises with each take-over, and the object store's URL, when
+        this broker last saw its cluster as the owner."""
         self._askers: list[Done] = []
 
     @property

@@ -82,8 +82,8 @@ class TieredRestore:
         maps each copied segment to the numbers of the copy's 1 MiB chunks that are not verified
         yet."""
         self._damaged: dict[RemoteSegment, range] = {}
-        """This maps a segment whose last copy was damaged to the numbers of the damaged 1 MiB
-        chunks. Those chunks of the original are verified before it is copied again."""
+        """The bad 1 MiB chunks of each segment whose last copy was damaged. They are verified in
+        the original before it is copied again."""
 
     async def copy_next(self) -> list[RemoteSegment]:
         """Copy and verify the source partition's next few segments. Return the copies up to the

@@ -31,7 +31,7 @@ log = get_logger()
 FIRST_PAUSE_US: Final = 1_000_000
 DOUBLINGS_MAX: Final = 10
 AT_ONCE: Final = 4
-"""This many jobs of one kind run at the same time, unless a setting gives another number."""
+"""How many jobs of one kind run at a time, unless a setting gives another number."""
 
 
 class TieringLimits(NamedTuple):
@@ -74,9 +74,9 @@ class Job:
         self.name = name
         self.turn = turn
         self.problem = ""
-        """This is the error with which the job's last run has failed; empty if it succeeded."""
+        """The error of the last run; empty if it succeeded."""
         self.failures = 0
-        """This counts the job's consecutive failures, up to DOUBLINGS_MAX."""
+        """Consecutive ones, up to DOUBLINGS_MAX."""
         self.is_wanted = False
         self._scheduler = scheduler
 
@@ -115,11 +115,10 @@ class Scheduler:
         self._waiting: list[dict[Job, None]] = [{} for _ in range(DOUBLINGS_MAX + 1)]
         """The waiting jobs are grouped by the number of their consecutive failures."""
         self._running: dict[Job, bool] = {}
-        """This maps each running job to False if it was cancelled meanwhile, and to True
-        otherwise."""
+        """False for a job that was cancelled meanwhile."""
         self._pausing: dict[Job, Timer] = {}
         self._failures = 0
-        """This counts the consecutive failures of all jobs of this kind together."""
+        """Consecutive failures of all jobs of this kind together."""
         self._retried_us = 0
         self._owed = self._owed_us = 0
         """The jobs are ahead of their rate limit by `_owed` millionths of a byte, as of the time

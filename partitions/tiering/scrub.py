@@ -83,8 +83,7 @@ class RemoteScrub:
         self._ranges: list[tuple[int, int]] = []
         """The running check of the objects' checksums has yet to read these ranges of offsets."""
         self._chunks: dict[RemoteSegment, range] = {}
-        """This maps each damaged segment to a range with the number of the chunk whose checksum was
-        wrong. The range is empty if the segment's index object is damaged."""
+        """The chunk with the wrong checksum in each damaged segment; empty for a damaged index."""
 
     def _after(self, intervals: int) -> int:
         return self._around.reactor.now_us() + intervals * self._around.queues.limits().interval_us

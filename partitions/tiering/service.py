@@ -1,5 +1,4 @@
-"""Checks a broker's tiered replicas and deleted tiered topics periodically, and starts their
-jobs."""
+"""Checks a broker's tiered replicas and deleted topics periodically, and starts their jobs."""
 
 from __future__ import annotations
 
@@ -44,20 +43,18 @@ class Tiering:
         self.queues = around.queues
         self.ownership = around.ownership
         self.leaders: dict[int, TierLeader] = {}
-        """This has the `TierLeader` of each tiered partition that this broker leads, by Raft group.
-        It may still have some whose leadership has ended since the last `look`."""
+        """By Raft group. Some may have lost their leadership since the last `look`."""
         self.deleted: dict[bytes, DeletedTopic] = {}
         """On the controller, this maps the id of each deleted tiered topic to the job that deletes
         its objects."""
         self._local: dict[int, LocalCopies] = {}
-        """This maps the Raft group of each tiered replica to the job that applies its local
-        retention."""
+        """The job that applies each tiered replica's local retention, by Raft group."""
         self._around = around
         self._manager = manager
         self._cluster = cluster
         self._looks = 0
-        """This is 0 while no check of all tiered replicas (`look`) is running. Otherwise it is 1
-        plus the number of checks that were requested meanwhile."""
+        """0 while no `look` is running; otherwise 1 plus the number of those requested
+        meanwhile."""
 
     def look(self) -> None:
         """Check all tiered replicas, and schedule the jobs that are due. Any number of calls during

@@ -25,5 +25,4 @@ class Surroundings(NamedTuple):
     queues: Queues
     image: Callable[[], MetadataImage]
     catch_up: Callable[[OnDone], None]
-    """This calls back with True once the metadata image has all that was committed before the
-    call."""
+    """Calls back with True once the image has all that was committed before the call."""

@@ -18,8 +18,7 @@ from partitions.wire.messages import Request, Response
 from raftlog.types import Buffer
 
 FRAME_BYTES_MAX: Final = 32 * 1024 * 1024
-"""This default limit on a response's size is enough for the Metadata of half a million
-partitions."""
+"""The default limit on a response: enough for the Metadata of half a million partitions."""
 _SIZE: Final = struct.Struct(">i")
 _ID_MAX: Final = 0x7FFF_FFFF
 
@@ -33,10 +32,10 @@ class Frames:
     def __init__(self, bytes_max: int = FRAME_BYTES_MAX) -> None:
         self._bytes_max = bytes_max
         self._prefix = b""
-        """This holds the first bytes of a size prefix whose rest has not arrived."""
+        """The first bytes of a size prefix whose rest has not arrived."""
         self._frame = BytesIO()
-        """This collects the bytes of a response that has only partly arrived. It is allocated with
-        the response's full size, so that its content can be returned without another copy."""
+        """A response that has partly arrived. It is allocated at full size, so that it can be
+        returned without another copy."""
         self._missing = 0
 
     def cut(self, data: Buffer) -> list[bytes]:
@@ -82,10 +81,9 @@ class WireClient:
         self._client_id = client_id
         self._open: deque[tuple[int, type[Response], int]] = deque()
         self.frames = Frames(answer_bytes_max)
-        """This splits received bytes into size-prefixed responses, for callers that decode them one
-        by one."""
+        """Splits received bytes into responses, for callers that decode them one by one."""
         self.last_id = 0
-        """This is the correlation id of the latest request."""
+        """The correlation id of the latest request."""
 
     def ask(self, key: int, version: int, body: Request[Response]) -> bytes:
         """Encode a request as a frame. The caller must send the frames in the order of these

@@ -13,8 +13,8 @@ from typing import Any
 from partitions.wire.schema import WireSchema, load_index, load_schema
 
 _FIELDS = ("error_code", "partition_error_code")
-"""These fields hold error codes. `acknowledge_error_code` and `topic_config_error_code` are left
-out, because the rest of the request succeeds despite them."""
+"""Without `acknowledge_error_code` and `topic_config_error_code`: the rest of the request succeeds
+despite them."""
 Find = Callable[[Any], list[int]]
 
 

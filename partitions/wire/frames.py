@@ -35,8 +35,7 @@ _response_decoders: dict[tuple[type[Response], int], _Codec] = {}
 
 
 class RequestHeader(NamedTuple):
-    """Holds a request header of version 1 or 2, without its tagged fields, which are unused
-    today."""
+    """A request header of version 1 or 2, without its tagged fields, which are unused."""
 
     api_key: int
     api_version: int
@@ -138,8 +137,7 @@ def decode_response(kind: type[_R], version: int, frame: Buffer) -> tuple[int, _
 
 
 def encode_data(message: Message, version: int) -> bytes:
-    """Encode a struct that is embedded in bytes or stored in a log, such as a consumer's
-    assignment.
+    """Encode a struct that is embedded in bytes or stored in a log, such as an assignment.
 
     The caller writes the version number before it, if the format has one.
     """
@@ -159,8 +157,7 @@ _data_encoder: Callable[..., _Codec] = cache(
 data_decoder: Callable[..., _Codec] = cache(
     lambda kind, version: _decoder(kind.SCHEMA, kind.__name__, version, "data")
 )
-"""Given a message class and a version, this returns a cached function that decodes such a struct
-without a request or response header.
+"""Returns the cached decoder of an embedded or stored struct, given its class and version.
 
 Loops over many structs can call that function directly, instead of `decode_data`. `compile_decoder`
 describes it.

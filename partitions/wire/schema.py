@@ -30,11 +30,10 @@ FIXED = {
     "float64": "d",
     "uuid": "16s",
 }
-"""This maps the wire types of fixed size to their `struct` codes, which are used big-endian."""
+"""The `struct` codes of the types of fixed size, used big-endian."""
 
 LENGTH_CODE = {"string": "h", "bytes": "i", "records": "i"}
-"""This maps the length-prefixed wire types to the `struct` code of that length in non-flexible
-versions."""
+"""The `struct` code of each type's length prefix in non-flexible versions."""
 
 _IMPLICIT: dict[str, object] = {
     "bool": False,
@@ -51,14 +50,13 @@ class WireField(NamedTuple):
 
     name: str
     type: str
-    """This is the name of a primitive type or of a struct, with `[]` before it for an array."""
+    """The name of a primitive type or of a struct, with `[]` before it for an array."""
     first: int
     last: int
     nullable: tuple[int, int] | None
-    """These are the first and the last version in which the field may be null, or None if it never
-    may."""
+    """The first and last version in which the field may be null; None if it never may."""
     tag: int | None
-    """This is the tag number of a tagged field (KIP-482), and None for an ordinary field."""
+    """None unless it is a tagged field (KIP-482)."""
     default: object
     about: str = ""
     """For APIs that quorate adds to Kafka's protocol, this is the field's description in the
@@ -81,22 +79,20 @@ class WireField(NamedTuple):
 
 
 class WireSchema(NamedTuple):
-    """Describes the fields of a Kafka API's request and response, in all versions. It can instead
-    describe one struct that is embedded in a bytes field or stored in a log; `key` is then -1."""
+    """An API's request and response in all versions, or a data schema, whose `key` is -1."""
 
     key: int
     name: str
     first: int
     last: int
     flexible: int
-    """This is the first flexible version (KIP-482). It is above `last` if there is none."""
+    """The first flexible version (KIP-482); above `last` if there is none."""
     request: str
-    """This names the request's struct, or the main struct of a schema that is not an API."""
+    """The name of the request's struct, or of a data schema's main struct."""
     response: str
     structs: dict[str, tuple[WireField, ...]]
     stored: bool = False
-    """This is True if the schema describes records that the broker stores in its internal logs, and
-    not network messages.
+    """Whether it describes records of the broker's internal logs, rather than network messages.
 
     Their decoders take `bytes`, and are more lenient: arrays have no size limit, a null in a
     non-nullable string becomes "", and bytes after the last known field are ignored.

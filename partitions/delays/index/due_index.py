@@ -35,15 +35,14 @@ T = TypeVar("T")
 
 
 class WaitingRecord(NamedTuple):
-    """Holds a record of a delay topic that is still to be delivered, with its due time."""
+    """A record that is still to be delivered, with its due time."""
 
     due_ms: int
     offset: int
     body: bytes
-    """This is the record's key, value and headers, encoded as in a Kafka record batch."""
+    """Key, value and headers, encoded as in a record batch."""
     origin: bytes
-    """This identifies the batch in which the delayed record was produced, so it is equal for
-    records that arrived together."""
+    """Identifies the batch in which it was produced; equal for records that arrived together."""
 
     @property
     def codec(self) -> Codec:
@@ -73,14 +72,14 @@ class Due(NamedTuple):
 
 
 class Counts(NamedTuple):
-    """Counts the records in the index of one partition of a delay topic."""
+    """The numbers of records in one partition's index."""
 
     waiting: int
     overdue: int
-    """This counts the waiting records whose due time has come."""
+    """Waiting records whose due time has come."""
     unread: int
-    """This counts the offsets below the last stable offset that are not indexed yet. Their records
-    are missing from the counts of waiting and overdue records."""
+    """Offsets below the last stable offset that are not indexed yet, and so are missing from the
+    other counts."""
 
 
 class Indexes:
@@ -139,22 +138,19 @@ class DueIndex:
         self, *, upkeep: Upkeep, log: PartitionLog, stable_offset: Callable[[], int]
     ) -> None:
         self.progress = NO_PROGRESS
-        """This describes the delayed records that are already delivered or skipped, according to
-        all calls of `advance` so far."""
+        """The records that are done, according to all calls of `advance` so far."""
         self._upkeep = upkeep
         self._log = log
         self._stable_offset = stable_offset
         self._asked: tuple[int, int] | None = None
-        """This is the last stable offset and the wall-clock time at an earlier call of `due`, when
-        the index lagged behind the log. Once the index has read up to that offset, records due by
-        that time can be delivered in order."""
+        """The last stable offset and the wall-clock time at an earlier call of `due`, when the
+        index lagged. Once it has read up to that offset, records due by that time can be delivered
+        in order."""
         self._known_ms = -1
         """The index has read all records that were below the last stable offset at this wall-clock
         time. -1 means unknown."""
         self._covering: tuple[DeliveryProgress, list[WaitingRecord]] | None = None
-        """This saves a partial result while the method `covered`, which collects the records of an
-        unfinished delivery, waits for the disk: that delivery's progress, and the records found so
-        far."""
+        """The argument and the partial result of a `covered` that waits for the disk."""
 
     @property
     def problem(self) -> str:

@@ -22,7 +22,7 @@ HELD_BYTES = threshold(16 * _MIB, tiny=(2500,))
 
 @dataclass(frozen=True, slots=True)
 class IndexLimits:
-    """Holds the size limits of the due-time indexes of a broker. Tests make them small."""
+    """The size limits of a broker's indexes. Tests make them small."""
 
     run_offsets: int = field(default_factory=lambda: RUN_OFFSETS)
     run_bytes: int = field(default_factory=lambda: RUN_BYTES)
@@ -42,8 +42,8 @@ class IndexLimits:
     turn_bytes: int = field(default_factory=lambda: TURN_BYTES)
     """The index reads or merges about this much before it yields to the event loop."""
     recent_bytes: int = field(default_factory=lambda: RECENT_BYTES)
-    """This limits the memory for newly indexed records that are not in an index file yet, across
-    all delay topics of a broker."""
+    """The memory for indexed records that are in no run yet, across all delay topics of a
+    broker."""
     held_bytes: int = field(default_factory=lambda: HELD_BYTES)
-    """This limits the memory for batches being read and for index files not yet written. Beyond it,
-    no index of the broker reads another batch."""
+    """The memory for batches being read and runs not yet written. Beyond it, no index of the broker
+    reads another batch."""

@@ -1,5 +1,4 @@
-"""Merges adjacent files of a delay topic's index into one, a little at a time, and drops the
-records that no longer wait for delivery."""
+"""Merges adjacent runs into one, a little at a time, and drops the records that are done."""
 
 from __future__ import annotations
 
@@ -39,8 +38,7 @@ class _Source:
     def __init__(self, run: IndexRun) -> None:
         self.run = run
         self.number = 0
-        """This is the position, counted in records, at which the merge continues to read this input
-        file."""
+        """The position of the next record to read from this run."""
         self.entries: list[Entry] = []
         self.half = 0
         """The next chunk of this input file is read when at most this many of its records are left

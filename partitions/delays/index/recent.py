@@ -27,8 +27,7 @@ class Recent:
         self.entries: list[Entry] = []
         self.memory_bytes = 0
         self.added_bytes = 0
-        """This is the total size of all records ever added to this in-memory part of the index,
-        including those that are delivered by now."""
+        """The size of all records ever added, including those that are done by now."""
 
     def add(self, entries: list[Entry], progress: DeliveryProgress) -> None:
         """Add the next records of the delay topic's log to the in-memory part of its index, except

@@ -62,9 +62,9 @@ class IndexRun:
             pages[-1].file_range.position + pages[-1].file_range.length if pages else 0
         )
         self.unwritten: bytes | None = None
-        """This holds the file's content until it is on disk, and is None afterwards."""
+        """The file's content, until it is on disk."""
         self.replaces: list[str] = []
-        """These older index files, which this one replaces, are deleted once it is on disk."""
+        """Older runs to delete once this one is on disk."""
         self._files = files
         self._pages = pages
         self._id = object()
@@ -73,15 +73,12 @@ class IndexRun:
         later ones."""
         self._greatest = max([page.greatest for page in pages], default=0)
         self._passed = 0
-        """This many records at the start of the index file are known to be delivered or skipped, so
-        searches begin after them."""
+        """How many records at the start are known to be done; searches begin after them."""
         self._head: Key | None = None
-        """This caches the (due time, offset) of the file's first undelivered record, which is at
-        position `_passed`."""
+        """The cached (due time, offset) of the first waiting record, which is at `_passed`."""
         self._tallies: dict[int, tuple[int, int, int]] = {}
-        """This caches counts for the pages (blocks of records) of the index file in which only the
-        records below some offset are delivered: that offset, the number of undelivered records, and
-        their lowest offset."""
+        """A cache for pages in which only the records below some offset are done: that offset, the
+        number of waiting records, and their lowest offset."""
         self._firsts: dict[int, Key | None] = {}
         """For each page (block of records) of the index file, this caches the (due time, offset)
         of its undelivered record with the lowest offset. It is None if all are delivered or

@@ -21,7 +21,7 @@ class RunFiles:
 
     def __init__(self, files: FileCache, reactor: Reactor, directory: str) -> None:
         self.found: list[str] = []
-        """These are the paths of the index files that existed when `find` ran."""
+        """The paths of the runs that existed when `find` ran."""
         self._files = files
         self._reactor = reactor
         self._directory = directory

@@ -47,23 +47,21 @@ class FileRange(NamedTuple):
 
 
 class Extent(NamedTuple):
-    """Describes the range of the delay topic's log that an index file (a run) covers."""
+    """The range of the log that a run covers."""
 
     low: int
     high: int
     """The index file covers the offsets `low` to `high` - 1 of the delay topic. It omits records
     that delivery had already gone past when it was written."""
     epoch: int
-    """This is the leader epoch at offset `high` - 1. Two logs with the same epoch there have the
-    same earlier records, so it shows whether the index file was built from this log."""
+    """The leader epoch at offset `high` - 1. Two logs with the same epoch there have the same
+    earlier records, so it shows whether the run was built from this log."""
     level: int
-    """This counts the merges that have led to this index file. It is 0 for a file that was written
-    from memory."""
+    """How many merges have led to the run; 0 if it was written from memory."""
 
 
 class RunPage(NamedTuple):
-    """Summarizes one page of an index file in memory. A page has records that are consecutive by
-    due time and offset."""
+    """The summary of a page, whose records are consecutive by due time and offset."""
 
     first: Key
     last: Key
@@ -73,8 +71,7 @@ class RunPage(NamedTuple):
     of an index file."""
     start: int
     stop: int
-    """This page holds the index file's records at the positions `start` to `stop` - 1, counted in
-    records."""
+    """The page has the run's records number `start` to `stop` - 1."""
     file_range: FileRange
 
 
@@ -156,21 +153,19 @@ class RunWriter:
     def __init__(self, limits: IndexLimits) -> None:
         self.pages: list[RunPage] = []
         self.size = HEADER_BYTES
-        """This is the size of the file so far in bytes, including the header."""
+        """The file's bytes so far, including the header."""
         self.taken = HEADER_BYTES
         """The next call of `take` returns the encoded bytes that belong at this position of the
         index file."""
         self._limits = limits
         self._output: list[bytes] = []
         self._count = 0
-        """This counts the records in the pages (blocks) of the index file that are already
-        completely encoded."""
+        """The number of records in the finished pages."""
         self._dues: list[int] = []
         self._offsets: list[int] = []
         self._chunks: list[int] = []
         self._bodies: list[bytes] = []
-        """These are the contents of the records that were added to the current page, but are not
-        compressed into a chunk yet."""
+        """Bodies of the current page that are not compressed into a chunk yet."""
 
     def add(self, entries: Sequence[Entry]) -> None:
         """Add records, given as (due time, offset, bytes), to the index file. They must sort after

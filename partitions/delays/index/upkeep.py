@@ -1,5 +1,4 @@
-"""Keeps a delay topic's index up to date with its log: loads, writes, merges and removes the index
-files, which are called *runs*.
+"""Keeps an index up to date with its log: loads, writes, merges and removes its runs.
 
 Two tasks share the work. `_follow_log` reads the log and merges runs, in short steps that never
 wait for the disk. `_write_files` writes what these steps produce, one file operation at a time. So
@@ -63,9 +62,9 @@ class IndexResources:
         self.held_bytes = 0
         self.merging: Upkeep | None = None
         self.readers: dict[Upkeep, None] = {}
-        """These indexes wait for memory before they read more of their logs."""
+        """Indexes that wait for memory before they read more of their logs."""
         self.mergers: dict[Upkeep, None] = {}
-        """These indexes wait for another index's merge to end."""
+        """Indexes that wait for another one's merge to end."""
         self._used: dict[Upkeep, tuple[int, int]] = {}
 
     def account(self, index: Upkeep, recent_bytes: int, held_bytes: int) -> None:
@@ -113,10 +112,9 @@ class Upkeep:
         self.runs: list[IndexRun] = []
         self.recent = Recent(0)
         self.done = NO_PROGRESS
-        """This describes the records that the index no longer needs: delivery has gone past them,
-        or they are below the log start offset."""
+        """The records that the index no longer needs: those done, or below the log start offset."""
         self.problem = ""
-        """This says why index files cannot be written, and is empty if they can."""
+        """Why runs cannot be written; empty if they can."""
         self._shared = shared
         self._limits = shared.limits
         self._log = log
@@ -132,8 +130,7 @@ class Upkeep:
         """The index can answer queries once it has read the log up to this offset, which was the
         last stable offset when the reading began."""
         self._told_end: int | None = None
-        """This is how far the log was indexed (the property `end`) when the `on_change` callback
-        last ran."""
+        """`end` at the last call of `on_change`."""
         self._merge: Merge | None = None
         self._phase = _Phase.LOADING
         self._retry_at_us = 0
