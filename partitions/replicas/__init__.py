@@ -1,5 +1,4 @@
-"""This broker's replicas of partitions. Each is a member of a Raft group, presented in Kafka's
-terms.
+"""A broker's replicas of partitions: members of Raft groups, presented in Kafka's terms.
 
 One replica:
 

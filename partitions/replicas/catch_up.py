@@ -22,8 +22,7 @@ counting against that limit when its leader has been silent for this long."""
 
 
 class CatchUpSettings(NamedTuple):
-    """This broker's limits for new replicas that catch up: the rates at which it sends and receives
-    their data, and how many of its own may catch up at once."""
+    """A broker's limits for new replicas: rates out and in, and how many of its own at once."""
 
     leader_bytes_per_s: int = UNLIMITED
     follower_bytes_per_s: int = UNLIMITED
@@ -41,8 +40,8 @@ class CatchUp:
         self._groups = groups
         self._outbound, self._inbound = ReplicationThrottle(), ReplicationThrottle()
         self._free_outbound, self._free_inbound = ReplicationThrottle(), ReplicationThrottle()
-        """These two throttles have no rate limit, and only count the bytes sent and received. They
-        are used for new replicas that the topic's settings exclude from replication throttling."""
+        """Throttles without a limit, which only count the bytes of replicas that their topic
+        exempts from throttling."""
         self._since_us: dict[int, int] = {}
         """A broker lets only a few of its new replicas copy their partitions at once. This maps the
         Raft group of each such replica to the time when it was allowed to begin."""

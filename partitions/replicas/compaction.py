@@ -49,8 +49,7 @@ class CompactionSettings(NamedTuple):
     """The broker's settings for compactions."""
 
     jobs_max: int
-    """This many compactions run at once: `log.cleaner.threads`, or 0 if `log.cleaner.enable` is
-    off."""
+    """`log.cleaner.threads`, or 0 if `log.cleaner.enable` is off."""
     key_map_bytes: int
     """All running compactions share this much memory for their keys
     (`log.cleaner.dedupe.buffer.size`)."""
@@ -74,17 +73,17 @@ class CompactedPartition:
     def __init__(self, replica: PartitionReplica) -> None:
         self.replica = replica
         self.found = replica.compactable(_ANY_TIME)
-        """This describes the files that could be compacted when the replica was last examined."""
+        """What could be compacted when the replica was last examined."""
         self.is_due = False
         self.failure = ""
-        """This is the reason why the last compaction failed, or empty if it did not."""
+        """Why the last compaction failed; empty if it did not."""
         self.retry_us = 0
         """After a failed compaction, the next one does not start before this time."""
         self.duration_us = 0
         """The last compaction took this long."""
         self.ended_ms = 0
-        """This replica's last compaction ended at this wall-clock time. It is 0 if none has run
-        since the broker started."""
+        """The wall-clock time at which the last compaction ended; 0 if none has since the broker
+        started."""
         self.completed_ms = replica.log.compacted.generation
         """An operator requests a compaction by setting `compaction.requested.ms` to a timestamp.
         This is the latest such timestamp whose request has been carried out. After a restart, it
@@ -92,8 +91,7 @@ class CompactedPartition:
         self._wanted_ms = self.completed_ms
         self._wanted_end = 0
         self._is_rewritten = False
-        """This is true if the replica has been compacted since an operator last requested a
-        compaction (by setting `compaction.requested.ms`)."""
+        """Whether it was compacted since an operator last set `compaction.requested.ms`."""
 
     @property
     def dirty_ratio(self) -> float:
@@ -167,16 +165,16 @@ class Compactions:
         self.settings = settings
         self.statistics = CompactionStatistics()
         self.partitions: dict[int, CompactedPartition] = {}
-        """This has the compaction state of each replica of a compacted topic, by Raft group."""
+        """By Raft group."""
         self._reactor = reactor
         self._compactor = compactor
         self._manager = manager
         self._unseen: list[PartitionReplica] = []
-        """These replicas have yet to be examined in the current scan for partitions that need
-        compaction. `_seen` collects the examined replicas of compacted topics."""
+        """Replicas that the current scan has yet to examine. `_seen` collects the examined ones of
+        compacted topics."""
         self._seen: dict[int, CompactedPartition] = {}
         self._due: list[CompactedPartition] = []
-        """These partitions wait to be compacted. The last one in the list is compacted next."""
+        """Partitions that wait to be compacted, the next one last."""
         self._at_work: set[int] = set()
         """The replicas of these Raft groups are being compacted now."""
 

@@ -1,5 +1,4 @@
-"""Defines the record that creates a partition's Raft group in the write-ahead log, and paces
-creations.
+"""The record that creates a partition's Raft group in the write-ahead log, and its pacing.
 
 The record names the partition, and so its directory. If the disk has no space for the files of a
 new replica, the broker keeps running, since nothing was acknowledged yet. The replica is postponed
@@ -68,25 +67,22 @@ _FIRST: dict[str, CborSchema] = {
 }
 _INITIAL = tuple_of(**_FIRST)
 _JOINED = tuple_of(**_FIRST, joined_after=Int(0))
-"""This is version 2 of the record in the write-ahead log that creates a replica. It is for replicas
-that are added to an existing Raft group."""
+"""Version 2 of the record, for replicas that are added to an existing Raft group."""
 _RESTORED = tuple_of(
     **_FIRST, joined_after=Maybe(Int(0)), restored=tuple_of(start=Int(0), end=Int(0))
 )
-"""This is version 3 of the record in the write-ahead log that creates a replica. It is for
-partitions of a topic restored from tiered storage, and needs feature level 7."""
+"""Version 3, for partitions restored from tiered storage; needs feature level 7."""
 
 
 class Creation(NamedTuple):
-    """The record in the write-ahead log that says which partition a Raft group belongs to, and how
-    this broker's replica began."""
+    """The record that says which partition a Raft group belongs to, and how this replica began."""
 
     topic_id: bytes
     topic: str
     partition: int
     voters: tuple[ReplicaId, ...]
-    """These are the Raft group's initial voters. The tuple is empty if this replica is not one of
-    them, or was created after the group's first reassignment."""
+    """The group's initial voters; empty if this replica is not one of them, or was created after
+    the first reassignment."""
     joined_after: int | None = None
     """A replica that was added to an existing Raft group joined after this term (see
     `raftlog.core.Node.joined`). It is None for an initial voter."""

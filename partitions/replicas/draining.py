@@ -82,13 +82,12 @@ class Draining:
         self._backoff = TransferBackoff(reactor)
         self._turns = TransferTurns(self._successor, self._backoff)
         self._loads: dict[ReplicaId, int] = {}
-        """This counts how many Raft groups each broker leads, so that transferred leaderships can
-        be spread evenly. It is computed when the groups are scanned, and raised with each transfer
-        since."""
+        """How many groups each broker leads, to spread transfers evenly. Counted at each scan, and
+        raised with each transfer since."""
         self._task = PeriodicTask(reactor, "draining", self._check)
         self._due_us = self._search_us = 0
         self.on_undrained: Callable[[ReplicaId], None] = lambda replica: None
-        """This is called with each peer that stops draining."""
+        """Called with each peer that stops draining."""
         rpc.listen(TOPIC, BOOL, self._notified)
         engine.on_leadership = lambda group: self._check_soon()
         engine.reachability.drains = self.drains

@@ -52,20 +52,17 @@ log = structlog.get_logger()
 CHECK_US = 1_000_000
 CHECK_BYTES = 32 * 1024 * 1024
 REPLICA_BYTES = 32 * 1024
-"""This much space is enough for the directory and the files of an empty replica, or for a new
-segment."""
+"""Enough for the directory and the files of an empty replica, or for a new segment."""
 _TRIM_BYTES_MAX = 4096
-"""Even on a full disk, a follower accepts Raft entries without records up to this size, such as one
-that advances the log start offset and so frees space."""
+"""Even on a full disk, a follower accepts entries without records up to this size, such as a trim,
+which frees space."""
 _STEPS = 32
-"""Writes that were accepted but are not durable yet count as used disk space. They are tracked in
-coarse units, whose size is `log.dirs.free.bytes.min` divided by this number."""
+"""Admitted writes that are not durable yet are tracked in units of the minimum divided by this."""
 _CLEARLY_MORE = 8
-"""Once writes were refused for lack of disk space, they resume only when the free space exceeds the
-configured minimum by 1/`_CLEARLY_MORE` of that minimum (hysteresis)."""
+"""Refused writes resume only when the free space exceeds the minimum by 1/`_CLEARLY_MORE` of it."""
 _FOLDERS = (PARTITIONS_DIRECTORY, "wal", *STATE_DIRECTORIES.values())
-"""Free space is measured only for these folders of a data directory. Other folders in it do not
-belong to the broker, and may be mount points of file systems that are full."""
+"""The folders whose free space counts. Others in the data directory are not the broker's, and may
+be mount points of full file systems."""
 _NEW_REPLICAS, _CLIENTS, _NEW_INTERNAL, _FOLLOWERS, _INTERNAL, _UPKEEP = (
     2,
     1,
@@ -74,10 +71,9 @@ _NEW_REPLICAS, _CLIENTS, _NEW_INTERNAL, _FOLLOWERS, _INTERNAL, _UPKEEP = (
     0.375,
     0.25,
 )
-"""The broker keeps a number of inodes free as a reserve. Each kind of write is refused when the
-free inodes fall to its multiple of that reserve: first the creation of replicas, then clients'
-writes, then the creation of internal topics, replication, writes to internal topics, and last the
-work that frees space, such as compaction."""
+"""The multiples of the inode reserve at which each kind of write is refused: the creation of
+replicas, clients' writes, the creation of internal topics, replication, writes to internal topics,
+and last the work that frees space."""
 _ALLOWANCE = 16
 """Below the coordinators' share, the internal topics may still grow by the minimum divided by
 this."""
@@ -104,10 +100,12 @@ class DiskGuard:
         stop_replication: Callable[[bool], None],
         fail: Callable[[str], None],
     ) -> None:
-        """`stop_replication(stop)` is called when entries from other leaders must be refused,
-        and when they are accepted again. `directory` is the name for messages. `fail(reason)`
-        ends the broker if the directory cannot be read: it has then disappeared, and writes
-        would be lost."""
+        """`directory` is the name for messages.
+
+        `stop_replication(stop)` is called when entries from other leaders must be refused, and when
+        they are accepted again. `fail(reason)` ends the broker if the directory cannot be read: it
+        has then disappeared, and writes would be lost.
+        """
         self._fs = fs
         self._reactor = reactor
         self._directory = directory
@@ -115,12 +113,10 @@ class DiskGuard:
         self._stop_replication = stop_replication
         self._fail = fail
         self._free_bytes = self._taken_bytes = 0
-        """These are the disk's free bytes when they were last measured, and the bytes of the writes
-        admitted since then."""
+        """The free bytes at the last measurement, and the bytes admitted since."""
         self._pending_bytes = self._step_bytes = 0
-        """Together these count the bytes of admitted writes that are not durable yet. Bytes collect
-        in `_step_bytes`, and move to `_pending_bytes` when they reach 1/`_STEPS` of the minimum
-        free space."""
+        """Admitted bytes that are not durable yet. They collect in `_step_bytes`, and move to
+        `_pending_bytes` when they reach 1/`_STEPS` of the minimum."""
         self._after_durable: Callable[[Callable[[], None]], None] = lambda callback: callback()
         self._backlog = WriteBacklog()
         self.start_bytes = 0
@@ -133,26 +129,22 @@ class DiskGuard:
         self._checks = 0
         self._inodes = InodeBudget()
         self._paths: list[str] = []
-        """This has one path on each file system of the data directory. The first check fills it."""
+        """One path on each file system of the data directory, found by the first check."""
         self._fullest = ""
-        """This is a path on the file system that has the fewest free bytes."""
+        """A path on the file system with the fewest free bytes."""
         self.full = False
-        """This is true while the free disk space is below half of `log.dirs.free.bytes.min`, so
-        that even entries replicated from other brokers are refused."""
+        """Whether replicated entries are refused too: from half of the minimum, until all of it is
+        free again."""
         self.low = False
-        """This is true while the free disk space is down to `log.dirs.free.bytes.min`, so that
-        clients' writes are refused."""
+        """Whether clients' writes are refused, because the free space is down to the minimum."""
         self.on_space: Callable[[], None] = lambda: None
-        """This callback runs every second while the disk has enough free space to accept replicated
-        entries."""
+        """Called every second while the disk is not `full`."""
         self.on_low: Callable[[], None] = lambda: None
-        """This callback runs whenever the broker starts or stops refusing clients' writes (`low`)
-        or replicated entries (`full`) for lack of disk space."""
+        """Called whenever `low` or `full` changes."""
         self.check()
 
     def attach(self, engine: Engine) -> None:
-        """Give this object the Raft engine, from which it learns when the writes that it has
-        allowed have become durable, and so show in the measured free space."""
+        """Learn from `engine` when admitted writes are durable, and so show in the free space."""
         self._after_durable, self._backlog = engine.after_durable, engine.write_back.backlog
 
     def start(self) -> None:
@@ -162,8 +154,7 @@ class DiskGuard:
         self._reactor.call_at(self._reactor.now_us() + CHECK_US, self.start)
 
     def set_minimum(self, free_bytes_min: int) -> None:
-        """Change the number of bytes that clients have to leave free, and check the disk at
-        once."""
+        """Change the bytes that clients must leave free, and check the disk at once."""
         self._free_bytes_min = free_bytes_min
         self.check()
 
@@ -172,14 +163,12 @@ class DiskGuard:
         return self._free_bytes_min
 
     def space(self, path: str | None = None) -> DiskSpace:
-        """Return the space on the file system of `path`, or by default on the one with the fewest
-        free bytes. Raises OSError if it cannot be read."""
+        """Return the space on the file system of `path`, by default the fullest; raises OSError."""
         volume = volume_of(self._fs, self._fullest if path is None else path)
         return DiskSpace(volume.total_bytes, volume.free_bytes, self._free_bytes_min)
 
     def take(self, size: int, by_coordinator: bool = False) -> None:
-        """Account for a client's or a coordinator's write of `size` bytes; raises
-        KAFKA_STORAGE_ERROR if it must be refused."""
+        """Admit a client's or a coordinator's write, or raise KAFKA_STORAGE_ERROR."""
         if self._backlog.is_stuck and self._backlog.is_behind:
             raise KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, f"the disk of {self._directory} hangs")
         if self._backlog.is_full:
@@ -204,8 +193,7 @@ class DiskGuard:
         return self._free_bytes_min * 5 // 8
 
     def takes_internal(self, size: int) -> bool:
-        """Return whether the disk has space for `size` bytes of an internal topic or of transaction
-        markers, and count them as used if so."""
+        """Admit `size` bytes of an internal topic or of transaction markers, if they fit."""
         floor = max(self._free_bytes_min * 3 // 8, self.start_bytes)
         if not self._allows(size, floor + size, _INTERNAL):
             return False
@@ -224,13 +212,11 @@ class DiskGuard:
         )
 
     def refusal(self, size: int) -> str:
-        """Admit a client's write of `size` bytes to the key-value store and return an empty string,
-        or return the reason for refusing it."""
+        """Admit a client's write to the key-value store and return "", or return why not."""
         return "" if self._admits(size) else self._nearly_full()
 
     def _admits(self, size: int) -> bool:
-        """Return whether the disk has space for a client's write of `size` bytes, and count the
-        bytes as used if so.
+        """Admit a client's write of `size` bytes, if it fits.
 
         Refused writes can leave a disk just above its minimum of free space for good, so the disk
         is marked as `low` in that case too.
@@ -242,8 +228,7 @@ class DiskGuard:
         return False
 
     def takes_command(self, size: int) -> bool:
-        """Return whether the disk has space for a Raft entry of `size` bytes from the leader of the
-        embedded key-value store, and count the bytes as used if so.
+        """Admit an entry of `size` bytes from the key-value store's leader, if it fits.
 
         The client's write may have been checked only against another broker's disk. Small entries
         are accepted with less free space than large ones, so that keys can still be deleted.
@@ -253,17 +238,17 @@ class DiskGuard:
         return not self._backlog.is_full and self.takes_replicated(size)
 
     def upkeep_floor(self) -> int:
-        """Return the free bytes at which even work that frees space, such as compaction, has to
-        stop."""
+        """Return the free bytes at which even work that frees space must stop."""
         return self._free_bytes_min // 4
 
     def takes_message(
         self, message: Message, size: int, *, is_new: bool, is_internal: bool
     ) -> bool:
-        """Return whether the disk has space for a leader's Raft append or snapshot chunk of `size`
-        bytes, and count the bytes as used if so. Otherwise the message must be dropped. `is_new`
-        means that the replica is still being copied to this broker, and `is_internal` that it
-        belongs to a coordinator's topic."""
+        """Admit a leader's append or snapshot chunk if it fits; otherwise it must be dropped.
+
+        `is_new` means that the replica is still being copied to this broker, and `is_internal` that
+        it belongs to a coordinator's topic.
+        """
         half = self._free_bytes_min // 2
         if not (self.low or is_new) and self._allows(size, half + size, _FOLLOWERS):
             return True
@@ -284,9 +269,10 @@ class DiskGuard:
         )
 
     def takes_replicated(self, size: int) -> bool:
-        """Return whether the disk has space for `size` bytes of replicated entries or of a new
-        replica's files, and count them as used if so. Twice that size has to fit, because entries
-        are also written to the write-ahead log."""
+        """Admit `size` bytes of replicated entries or of a new replica's files, if they fit.
+
+        They must fit twice, because entries are also written to the write-ahead log.
+        """
         if not self.full and self._allows(size, self._free_bytes_min // 2 + size, _FOLLOWERS):
             return True
         if self.low and not self._pending_bytes:
@@ -300,8 +286,7 @@ class DiskGuard:
         return not self._inodes.is_below(_NEW_INTERNAL if is_internal else _NEW_REPLICAS)
 
     def has_space_to_roll(self) -> bool:
-        """Return whether there is space to roll a segment, which periodic tasks do in order to
-        compact or delete it."""
+        """Return whether a periodic task may roll a segment, in order to compact or delete it."""
         if self.low:
             self.check()
         has_bytes = self._free_bytes - self._taken_bytes >= self.upkeep_floor() + REPLICA_BYTES
@@ -309,13 +294,11 @@ class DiskGuard:
 
     @property
     def is_tight(self) -> bool:
-        """Whether the free disk space is below `log.dirs.free.bytes.min`, or so close to it that no
-        compaction fits above it."""
+        """Whether the free space is below the minimum, or too close to it for a compaction."""
         return self._free_bytes < self._free_bytes_min + self._free_bytes_min // _CLEARLY_MORE
 
     def _allows(self, size: int, floor: int, inode_share: float) -> bool:
-        """Admit a write of `size` bytes and count it as used space, if at least `floor` bytes and
-        `inode_share` times the inode reserve stay free. Return whether it was admitted."""
+        """Admit a write if `floor` bytes and `inode_share` of the inode reserve stay free."""
         inodes = self._inodes
         if inodes.writes >= inodes.unchecked_until:
             self.check()
@@ -343,8 +326,7 @@ class DiskGuard:
             self._taken_bytes += size  # The last check may have come before the write.
 
     def check(self) -> None:
-        """Measure the free space of the data directory's file systems, and decide whether to refuse
-        clients' writes (`low`) and replicated entries (`full`)."""
+        """Measure the free space, and decide `low` and `full`."""
         try:
             self._paths = self._paths or one_per_volume(self._fs, self._folders)
             volumes = {path: volume_of(self._fs, path) for path in self._paths}
@@ -374,8 +356,7 @@ class DiskGuard:
         self._set_full(free < floor or inodes.is_below(_CLIENTS if self.full else _FOLLOWERS))
 
     def _folders(self) -> Iterator[str]:
-        """Yield the broker's folders and every partition's, since each may be a mount point or a
-        link."""
+        """Yield the broker's folders and every partition's: each may be a mount point or a link."""
         yield from _FOLDERS
         with suppress(OSError):  # The start reports that.
             for name in self._fs.listdir(PARTITIONS_DIRECTORY):

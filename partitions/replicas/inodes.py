@@ -1,5 +1,4 @@
-"""Keeps some inodes free on a broker's file systems by refusing writes in time, as the module
-`full_disk` does for bytes.
+"""Keeps some inodes free by refusing writes in time, as `full_disk` does for bytes.
 
 Any write may begin a log segment, and one request may write to thousands of partitions. So each
 write is assumed to create files until it is durable, and the free inodes have been measured again.
@@ -30,8 +29,8 @@ class InodeBudget:
         """The numbers of free and of reserved inodes are both 0 if no file system limits its
         inodes."""
         self.writes = 0
-        """This counts the writes accepted since the broker started, each of which may use inodes.
-        `DiskGuard` increments it."""
+        """The writes that `DiskGuard` has admitted since the start, each of which may use
+        inodes."""
         self.unchecked_until = sys.maxsize
         """Until the count of admitted writes (`writes`) reaches this number, they cannot use up the
         reserved inodes, so the free inodes need not be measured again."""

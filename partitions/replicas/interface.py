@@ -30,13 +30,13 @@ class AppendOutcome(NamedTuple):
     """The result of appending a batch."""
 
     error: ErrorCode
-    """This is NONE, or the reason why the batch's fate is unknown: NOT_LEADER_OR_FOLLOWER after the
-    leader stepped down, or NOT_ENOUGH_REPLICAS_AFTER_APPEND."""
+    """NONE, NOT_LEADER_OR_FOLLOWER if the leader stepped down and the batch's fate is unknown, or
+    NOT_ENOUGH_REPLICAS_AFTER_APPEND if it is committed on too few replicas."""
     base_offset: int
-    """This is the offset of the batch's first record, or NO_OFFSET after an error."""
+    """NO_OFFSET after an error."""
     log_append_time: int
-    """This is the wall-clock time in ms if the broker has stamped the batch (LogAppendTime), and
-    otherwise NO_TIMESTAMP."""
+    """In wall-clock ms if the broker has stamped the batch (LogAppendTime); otherwise
+    NO_TIMESTAMP."""
     log_start_offset: int
     message: str | None = None
     """After an error, this sentence explains it to the client."""
@@ -47,7 +47,7 @@ class TrimOutcome(NamedTuple):
 
     error: ErrorCode
     low_watermark: int
-    """This is the log start offset after the deletion, or NO_OFFSET after an error."""
+    """The log start offset after the deletion, or NO_OFFSET after an error."""
 
 
 class TimestampedOffset(NamedTuple):
@@ -70,15 +70,13 @@ class ActiveProducer(NamedTuple):
     producer_id: int
     epoch: int
     last_sequence: int
-    """This is the last sequence number of the producer's last batch, or NO_SEQUENCE if it has
-    written none in this epoch."""
+    """NO_SEQUENCE if the producer has written no batch in this epoch."""
     last_timestamp: int
-    """This is the timestamp of the producer's last batch, in ms."""
+    """The timestamp of its last batch, in ms."""
     coordinator_epoch: int = 0
-    """This is the epoch of the coordinator that ended the producer's last transaction, or 0 if none
-    has."""
+    """The epoch of the coordinator that ended its last transaction; 0 if none has."""
     transaction_start: int = NO_OFFSET
-    """This is the first offset of the producer's open transaction, or NO_OFFSET if it has none."""
+    """The first offset of its open transaction, or NO_OFFSET."""
 
 
 class ReplicaOnDisk(NamedTuple):
@@ -87,7 +85,7 @@ class ReplicaOnDisk(NamedTuple):
     topic: str
     partition: int
     size_bytes: int
-    """This is the total size of the replica's segment files."""
+    """The size of its segments."""
     offset_lag: int
     """The replica's log ends this many offsets below the high watermark. It is NO_OFFSET for an
     offline replica."""
@@ -97,9 +95,9 @@ class DiskUsage(NamedTuple):
     """Disk usage of this broker's data directory."""
 
     total_bytes: int
-    """This is the size of the file system that holds the partitions."""
+    """The size of the file system that holds the partitions."""
     usable_bytes: int
-    """This many bytes of the file system are free for the broker's process to use."""
+    """The free bytes there that the broker's process may use."""
     replicas: tuple[ReplicaOnDisk, ...]
 
 

@@ -65,16 +65,15 @@ class IsrTracker:
         self._notices = notices
         self._lag_max_us = lag_max_us
         self._watched: dict[int, dict[int, list[_Deadline]]] = {}
-        """This has each Raft group in which a connected follower lacks entries. Its value maps such
-        a follower's broker id to the times by which it must have certain entries to stay in the
-        ISR."""
+        """By Raft group and broker id, for connected followers that lack entries: when they must
+        have which entries to stay in the ISR."""
         self._dormant: set[int] = set()
-        """These Raft groups have a follower that cannot enter the ISR until its broker reconnects
-        or announces a new status (such as that its disk is no longer full)."""
+        """Raft groups with a follower that cannot enter the ISR until its broker reconnects or
+        announces a new status."""
         self._reach_version = self._reach.version
         self._heard: set[tuple[ReplicaId, NodeStatus]] = set()
-        """These peers were responding when the ISRs were last computed. Each is paired with the
-        status that it had announced, such as shutting down or having a full disk."""
+        """The peers that responded when the ISRs were last computed, each with its announced
+        status."""
         self._connected_us: dict[int, int] = {}
         self._looked_us = self._looked_before_us = self._pause_us = 0
         self._task = PeriodicTask(engine.reactor, "in-sync replicas", self._look)

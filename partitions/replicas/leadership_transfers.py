@@ -49,8 +49,7 @@ class Refusal(NamedTuple):
 
 
 Begun = tuple[Refusal | None, ...]
-"""This type has a result for each requested leadership transfer, in order: None if it was started,
-or else the reason why not."""
+"""For each requested transfer in order, None if it was started, or else why not."""
 
 
 class LeadershipTransfers:

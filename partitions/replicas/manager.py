@@ -79,8 +79,7 @@ _UNMOUNTED = (
 _NEARLY_FULL = "the disk is nearly full (log.dirs.free.bytes.min)"
 _FEW_INODES = "the disk has too few free inodes (`df -i`)"
 LOG_CONFIGS_KEPT = 256
-"""This many distinct `LogConfig` objects are cached, so that partitions with equal settings share
-one."""
+"""Cached so that partitions with equal settings share one `LogConfig`."""
 
 
 class ReplicaSettings(NamedTuple):
@@ -93,8 +92,7 @@ class ReplicaSettings(NamedTuple):
     (`log.dirs.free.bytes.min`)."""
     producer_expiration_ms: int = 24 * 3600 * 1000
     rebalance_interval_us: int = 0
-    """At this interval, the broker transfers the leaderships that it holds to their partitions'
-    preferred replicas. 0 disables that."""
+    """How often leaderships are transferred to preferred replicas; 0 for never."""
     catch_up: CatchUpSettings = CatchUpSettings()
     table_cache_bytes: int = CACHE_BYTES
     reads: ReadLimits = ReadLimits()
@@ -103,8 +101,7 @@ class ReplicaSettings(NamedTuple):
 
 
 class ReplicaManager:
-    """Owns all partition replicas of a broker, and finds them by Raft group or by topic id and
-    partition."""
+    """Owns a broker's replicas, and finds them by Raft group or by topic id and partition."""
 
     def __init__(
         self,
@@ -172,48 +169,42 @@ class ReplicaManager:
         self._led = led
         self._on_leadership = on_leadership
         self._opened: dict[int, PartitionReplica] = {}
-        """While the broker starts, this holds the recovered replicas whose Raft group is not
-        running yet."""
+        """During the start, the recovered replicas whose Raft group is not running yet."""
         self._logged: Callable[[str], TopicConfig] | None = None
         self._starting_configs: dict[str, tuple[TopicConfig, TopicConfig, LogConfig]] = {}
-        """This caches each topic's log settings during the broker's start. A value holds the two
-        inputs of `_starting_log_config`, and then its result."""
+        """During the start, each topic's two inputs of `_starting_log_config`, and its result."""
         self._unmounted: set[int] = set()
         """The replicas that are offline because the disk of the partitions is missing."""
         self._were_offline: set[int] = set()
         self.replicas: dict[int, PartitionReplica] = {}
         self._by_partition: dict[tuple[bytes, int], PartitionReplica] = {}
         self.offline: dict[int, OfflineReplica] = {}
-        """These are the offline replicas, by Raft group. They are not in `replicas`."""
+        """By Raft group; these are not in `replicas`."""
         self.postponed: dict[int, PostponedReplica] = {}
-        """These replicas, by Raft group, have no files yet because the disk has no space for
-        them."""
+        """Replicas whose files wait for disk space, by Raft group."""
         self.on_assignment: Callable[[PartitionReplica, Partition | None], None] = (
             lambda replica, partition: None
         )
-        """This callback runs when the replica assignment of a partition that this broker leads has
-        changed, and whenever the broker gains or loses a partition's leadership."""
+        """Called when the assignment of a partition led here changes, and when a leadership is
+        gained or lost."""
         self.on_delay_replica: Callable[[PartitionReplica], None] = lambda replica: None
-        """This callback runs for each running replica of a delay topic (a topic that holds records
-        until they are due), possibly more than once."""
+        """Called for each running replica of a delay topic, possibly more than once."""
         self._is_current, self._was_current = is_current, False
         self._removing: Counter[int] = Counter()
-        """This counts the pending deletions of each Raft group's directory. The group's replica
-        cannot be created again until they are done."""
+        """The pending deletions of each Raft group's directory. Its replica cannot be created again
+        until they are done."""
         self._turns = CreationTurns(engine, reactor, self._consider_again)
         self._retention = Sweep(reactor, "retention", self._retain)
         self._guard.on_space = self._make_up
         self.former_traffic = ReplicaTraffic()
-        """This sums the traffic of deleted and offline replicas, so that the broker's totals never
-        fall."""
+        """The traffic of deleted and offline replicas, so that the broker's totals never fall."""
 
     def replica(self, topic_id: bytes, partition: int) -> PartitionReplica | None:
         """Return this broker's running replica of a partition, or None if it has none."""
         return self._by_partition.get((topic_id, partition))
 
     def is_offline(self, group: int, replica: ReplicaId | None = None) -> bool:
-        """Return whether a replica of the Raft group `group` is offline: `replica`, or by default
-        this broker's own.
+        """Return whether `replica` of `group` is offline; by default this broker's own.
 
         If this broker leads the group, a replica that is not a member of it counts as offline too.
         An assigned replica may not have been added yet, or a forced recovery from the loss of a
@@ -226,26 +217,25 @@ class ReplicaManager:
         return self._engine.reachability.is_offline(replica or self._me, group)
 
     def is_connected(self, replica: ReplicaId) -> bool:
-        """Return whether `replica` is on this broker, or on one that is connected and
-        responding."""
+        """Return whether `replica` is on this broker, or on one that is connected and responds."""
         return self._engine.reachability.hears(replica)
 
     def unheard(self, groups: Iterable[int], now_us: int) -> set[int]:
-        """Return those of `groups` (ids of Raft groups that this broker leads) whose followers have
-        been silent for so long that they may have elected another leader."""
+        """Return those of the led `groups` that may have elected another leader unnoticed.
+
+        Their followers have been silent for long enough.
+        """
         reach, running = self._engine.reachability, self.replicas
         if reach.hears_all(now_us):
             return set()
         return reach.unheard([running[it].group_handle for it in groups if it in running], now_us)
 
     def disk_usage(self) -> DiskUsage:
-        """Return the disk usage of this broker's replicas. Raises OSError if the file system cannot
-        be read."""
+        """Raises OSError if the file system cannot be read."""
         return disk_usage(self._fs, self.replicas.values(), self.offline.values())
 
     def disk_space(self) -> DiskSpace:
-        """Return the space on the file system with the fewest free bytes. Raises OSError if it
-        cannot be read."""
+        """Return the space on the fullest file system. Raises OSError if it cannot be read."""
         return self._guard.space()
 
     @property
@@ -269,24 +259,21 @@ class ReplicaManager:
 
     @property
     def disk_nearly_full(self) -> bool:
-        """Are writes of clients refused because the disk is nearly full?"""
+        """Whether clients' writes are refused for lack of space."""
         return self._guard.low
 
     @property
     def is_deleting(self) -> bool:
-        """Are the files of removed replicas still being deleted?"""
+        """Whether the files of removed replicas are still being deleted."""
         return bool(self._removing)
 
     @property
     def is_unmounted(self) -> bool:
-        """Whether replicas are offline because the partitions' disk seemed unmounted when the
-        broker started."""
+        """Whether replicas are offline because their disk seemed unmounted at the start."""
         return bool(self._unmounted)
 
     @property
     def disk(self) -> DiskGuard:
-        """The `DiskGuard`, which tracks the free space of this broker's disk and refuses writes
-        before it is full."""
         return self._guard
 
     def _has_space(self, group: Group, message: Message, size: int) -> bool:
@@ -302,13 +289,11 @@ class ReplicaManager:
         return self._files
 
     def is_running(self, replica: PartitionReplica) -> bool:
-        """Return whether the replica's Raft group runs: it has started, and the replica is neither
-        deleted nor offline."""
+        """Return whether the replica's Raft group has started, and is not deleted or offline."""
         return self._by_partition.get((replica.topic_id, replica.partition)) is replica
 
     def is_steady(self, replica: PartitionReplica) -> bool:
-        """Return whether the replica is running and is not receiving a snapshot, which would
-        replace its files."""
+        """Return whether the replica runs, and no snapshot is about to replace its files."""
         return self.is_running(replica) and replica.group_handle.pause.is_running
 
     def running(self) -> list[PartitionReplica]:
@@ -322,8 +307,7 @@ class ReplicaManager:
 
     @contextmanager
     def starting(self, logged: Callable[[str], TopicConfig]) -> Iterator[None]:
-        """Return a context manager inside which a starting broker opens its partitions' logs and
-        replays the write-ahead log.
+        """Enclose the opening of the partitions' logs and the replay of the write-ahead log.
 
         `logged(topic)` returns a topic's settings as far as the metadata log has been replayed; see
         `metadata.cluster.logged_settings`.
@@ -335,8 +319,7 @@ class ReplicaManager:
         self._starting_configs.clear()
 
     def _starting_log_config(self, topic: str, config: TopicConfig) -> LogConfig:
-        """Return the settings with which a topic's logs are opened while the broker starts, until
-        `reconcile` replaces them.
+        """Return a topic's log settings for the start, until `reconcile` replaces them.
 
         They are those of `config`, which is from the applied cluster metadata. Only the sizes of
         segments and indexes come from later entries of the metadata log, as far as it has been
@@ -362,8 +345,10 @@ class ReplicaManager:
         )
 
     def open(self, engine: Engine, known: Known) -> dict[int, PartitionLog]:
-        """Open the log of every partition that the write-ahead log knows, and return them by Raft
-        group. Replicas that are offline or have to be postponed are left out."""
+        """Open the log of every partition that the write-ahead log knows, by Raft group.
+
+        Replicas that are offline or have to be postponed are left out.
+        """
         image, directories = self._image(), self.reopener(known)
         self._unmounted = set(known if directories.is_unmounted else ())
         if not directories.is_unmounted:
@@ -393,8 +378,7 @@ class ReplicaManager:
         return {group: replica.log for group, replica in self._opened.items()}
 
     def replay(self, group: int, entries: list[Entry]) -> None:
-        """Append entries from the write-ahead log to a partition's log. If one does not continue
-        that log, take the replica offline."""
+        """Append entries from the write-ahead log; go offline if they do not continue the log."""
         if group in self.offline:
             return
         replica = self._opened[group]
@@ -405,8 +389,7 @@ class ReplicaManager:
             self.lost(group, str(error))
 
     def lost(self, group: int, reason: str) -> None:
-        """Take this broker's replica of the Raft group offline during start-up, because replaying
-        the write-ahead log cannot restore all of its entries."""
+        """Take a replica offline at the start: the replay cannot restore all its entries."""
         if group not in self.offline:
             replica = self._opened[group]
             replica.log.close()
@@ -465,15 +448,12 @@ class ReplicaManager:
 
     @property
     def may_compact(self) -> bool:
-        """Whether the cluster's feature level allows compaction, so that all brokers can read
-        compacted files."""
+        """Whether the feature level says that all brokers can read compacted files."""
         return self._image().feature_level >= COMPACTION
 
     @property
     def has_leader_clock(self) -> bool:
-        """Whether the cluster's feature level allows two newer storage formats: Raft entries that
-        record the leader's wall-clock time, and timestamps in the `.raft` file that accompanies
-        each segment."""
+        """Whether the feature level allows the leader's clock in logs, and TIMES in sidecars."""
         return self._image().feature_level >= LEADER_CLOCK
 
     # --- image
@@ -497,8 +477,7 @@ class ReplicaManager:
             self._configure(image, name)
 
     def reconfigure(self, image: MetadataImage, settings: ReplicaSettings) -> None:
-        """Apply changed broker settings to the replica manager and to every topic, since they
-        include the defaults of topic settings."""
+        """Apply changed broker settings, also to every topic, whose defaults they include."""
         self._settings = settings
         self._files.tables.limit_bytes = settings.table_cache_bytes
         self._guard.set_minimum(settings.free_bytes_min)
@@ -510,8 +489,7 @@ class ReplicaManager:
             self._configure(image, topic.name)
 
     def reconcile(self, image: MetadataImage) -> None:
-        """Bring all replicas in line with `image`, after a start or when changes of the metadata
-        were missed."""
+        """Bring all replicas in line with `image`, after a start or after missed changes."""
         held = [*self.replicas, *self.offline, *self.postponed]
         # Group ids only grow. One below `next_group_id` that the image lacks was deleted. A higher
         # one is newer than this image, so its replica must be kept.
@@ -564,8 +542,7 @@ class ReplicaManager:
             self._create(group, wanted)
 
     def _check_topic(self, group: int, topic: Topic) -> None:
-        """Stop this broker's replica of the Raft group if it belongs to another topic than `topic`,
-        to which the cluster metadata assigns the group.
+        """Stop the replica of `group` if it belongs to another topic than the metadata says.
 
         That only happens if the metadata was rolled back, as by restoring disks without the
         recovery command, and has reused the group's id. The replica of the forgotten topic keeps
@@ -585,8 +562,9 @@ class ReplicaManager:
             replica.group_handle.take_offline(OfflineReason(text, OfflineCause.DIVERGED))
 
     def replace_rewound(self, group: int) -> None:
-        """Replace a replica with an empty one, because it has entries that the cluster gave up when
-        it was restored from disk snapshots. The replica must already be durably marked offline.
+        """Replace a replica that has entries which a restore from snapshots gave up.
+
+        It must already be durably marked offline, and its successor begins empty.
 
         The files are deleted first. Until the write-ahead log records the new replica, each start
         repeats the replacement.
@@ -596,9 +574,10 @@ class ReplicaManager:
             self.remover.add_directory(offline.path, partial(self._restart, offline))
 
     def _restart(self, offline: OfflineReplica) -> None:
-        """Create an empty replica in place of `offline`, whose files were deleted because it had
-        entries that the cluster lost when it was restored from disk snapshots. The new replica does
-        not vote before it has received a log entry from the present leader."""
+        """Create an empty replica in place of the rewound `offline`, whose files are deleted.
+
+        It does not vote before it has received an entry from the present leader.
+        """
         group, wal = offline.group, self._engine.wal
         if self.offline.get(group) is not offline:
             return  # deleted in the meantime
@@ -611,8 +590,7 @@ class ReplicaManager:
         self._create(group, PostponedReplica(creation, config, hard_state))
 
     def _reassigned(self, group: int, partition: Partition) -> None:
-        """React to a possible change in the assignment of a partition that has a replica on this
-        broker."""
+        """React to a possible change in the assignment of a partition with a replica here."""
         replica = self.replicas.get(group)
         # The replica is deleted only when the reassignment is complete (`former` is empty). Until
         # then, the Raft group may still need its log and its vote.
@@ -626,8 +604,7 @@ class ReplicaManager:
                 self._remove(group)  # it was removed while it was offline; make a new one
 
     def has_joined(self, group: int, assignment_epoch: int) -> bool:
-        """Return whether a leader that is reassigning a partition may add this broker's replica to
-        the Raft group now.
+        """Return whether a reassigning leader may add this broker's replica to the group now.
 
         The replica must be running for `assignment_epoch` or a later assignment, and must fit
         within the limit on replicas that catch up at once. After True, it is not deleted unless a
@@ -644,9 +621,11 @@ class ReplicaManager:
         return None if found is None else found[2].replicas[0]
 
     def _create(self, group: int, wanted: PostponedReplica) -> bool:
-        """Create the files of a new replica, and start its Raft group once the creation is durable.
+        """Create a replica's files, and start its Raft group once the creation is durable.
+
         Return False if that has to be postponed, for example because the disk is full or not
-        mounted."""
+        mounted.
+        """
         creation, config, hard_state = wanted
         if self.is_unmounted:
             self._postpone(group, wanted, _UNMOUNTED)
@@ -720,8 +699,7 @@ class ReplicaManager:
         self._open_delay_topic(replica)
 
     def _open_delay_topic(self, replica: PartitionReplica) -> None:
-        """If the replica belongs to a delay topic (which holds records until they are due, and then
-        delivers them to a target topic), start indexing and delivering its records.
+        """Start to index and deliver the replica's records, if it belongs to a delay topic.
 
         Nothing happens until this broker's metadata has caught up. Outdated metadata may name a
         former target topic, or a former delay topic of the same name.
@@ -734,8 +712,7 @@ class ReplicaManager:
             self._delete(group)
 
     def _removed(self, group: int) -> None:
-        """Note that a replica's directory is deleted, and create the replica anew if the partition
-        has been assigned to this broker again."""
+        """Note that a directory is deleted; create the replica anew if it was assigned again."""
         self._removing[group] -= 1
         if not self._removing[group]:
             del self._removing[group]
@@ -770,9 +747,10 @@ class ReplicaManager:
         self._delete_later(group, replica.log.path)
 
     def _delete_later(self, group: int, path: str) -> None:
-        """Delete a replica's directory in the background, once the write-ahead log has durably
-        recorded the removal of its Raft group. If the files went first, a crash would leave a known
-        group without its files."""
+        """Delete a replica's directory in the background, once its group's removal is durable.
+
+        If the files went first, a crash would leave a known group without its files.
+        """
         self._removing[group] += 1
         done = partial(self._removed, group)
         self._engine.after_durable(partial(self.remover.add_directory, path, done))
@@ -782,8 +760,7 @@ class ReplicaManager:
         self._engine.checkpoint(replica.group_handle)
 
     def remove_again(self, replica: PartitionReplica) -> None:
-        """Delete a removed replica's directory once more, after a compaction that was still
-        running. That compaction may have written files while the directory was being deleted."""
+        """Delete a removed replica's directory again: a running compaction may have added files."""
         group = replica.group
         if not (group in self.replicas or group in self.offline or group in self.postponed):
             self._delete_later(group, replica.log.path)
@@ -861,8 +838,7 @@ class ReplicaManager:
     # --- retention
 
     def enforce_retention(self) -> None:
-        """Apply retention: propose a new log start offset for every partition led here that exceeds
-        its limits.
+        """Propose a new log start for every partition led here that exceeds its retention.
 
         A follower with a full disk cannot receive such a proposal, because it comes after records
         that the follower refuses. So that broker applies retention to its replicas itself, or it
@@ -917,8 +893,7 @@ def _with_layout(config: LogConfig, other: LogConfig) -> LogConfig:
 
 
 def _segment_ms(config: TopicConfig) -> int:
-    """Return the age at which segments roll. Only closed segments are compacted, so in a compacted
-    topic it is at most `max.compaction.lag.ms`."""
+    """Compaction takes only sealed segments, so `max.compaction.lag.ms` limits their age too."""
     if config.compacts:
         return min(config.segment_ms, config.max_compaction_lag_ms)
     return config.segment_ms

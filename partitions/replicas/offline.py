@@ -21,24 +21,22 @@ log = structlog.get_logger()
 
 
 class OfflineReplica(NamedTuple):
-    """What the broker remembers of a replica that is offline because its log is corrupt or out of
-    reach."""
+    """What the broker remembers of an offline replica."""
 
     group: int
     topic: str
     topic_id: bytes
     partition: int
     path: str
-    """This is the replica's directory, relative to the data directory."""
+    """Relative to the data directory."""
     size_bytes: int
-    """This was the size of the replica's segment files when it went offline."""
+    """The size of its segments when it went offline."""
     reason: str
 
 
 @contextmanager
 def offline_if_damaged(group: Group) -> Iterator[None]:
-    """Take the replica offline if the block finds its files damaged (CorruptLog), and swallow that
-    error.
+    """Take the replica offline if the block raises CorruptLog, and swallow that error.
 
     Periodic tasks enclose their work on one replica in this. Failed writes and syncs are not
     caught, and end the process.
@@ -50,8 +48,10 @@ def offline_if_damaged(group: Group) -> Iterator[None]:
 
 
 def report(replica: OfflineReplica, data_directory: str) -> None:
-    """Log that a replica is offline, and what the operator can do. The line names the data
-    directory, since several brokers may share a terminal."""
+    """Log that a replica is offline, and what the operator can do.
+
+    The line names the data directory, since several brokers may share a terminal.
+    """
     if cause_of(replica.reason) is OfflineCause.REWOUND:
         log.warning(
             "replica is replaced",
@@ -83,6 +83,5 @@ def storage_error(topic: str, partition: int) -> KafkaError:
 
 
 def read_error(error: ReadFailed) -> KafkaError:
-    """Return the retriable error for a read from disk that was too slow or has failed
-    temporarily."""
+    """Return the retriable error for a disk read that was too slow, or failed temporarily."""
     return KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, f"{error}; try again")

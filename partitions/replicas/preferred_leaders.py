@@ -86,26 +86,24 @@ class PreferredLeaders:
         self._periodic_turns = TransferTurns(self._successor, self._backoff)
         self._return_turns = TransferTurns(self._successor, self._backoff)
         self._receivers: list[ReplicaId] = []
-        """These reconnected brokers were ready to take back the leaderships for which they are the
-        preferred replica, when that was last evaluated."""
+        """The reconnected brokers that were ready to take their leaderships back, at the last
+        look."""
         self._returned: dict[ReplicaId, int] = {}
-        """This maps each broker that may not have its leaderships back yet to the time from
-        which it may get them."""
+        """For each broker that may not have its leaderships back yet, from when it may get them."""
         self._settled_us = 0
         self._owed: dict[ReplicaId | None, list[Group]] = {}
-        """This maps each preferred replica to the Raft groups that it should lead, but that this
-        broker leads or may lead soon. It is rebuilt each time the broker scans its partitions for
-        such groups."""
+        """By preferred replica, the groups that it should lead but that this broker leads or may
+        soon; rebuilt at each scan."""
         self._scan_us = 0
         self._leaderless = 0
-        """This many Raft groups had no leader when the broker last scanned its partitions."""
+        """The number of groups without a leader at the last scan."""
         self._is_electing = False
-        """This is true while many Raft groups are electing leaders: many have no leader, and their
-        number is falling. No leaderships are transferred to preferred replicas meanwhile. The
-        number has to fall, so that groups that stay leaderless do not block transfers for ever."""
+        """Whether many groups have no leader and their number is falling; no transfers start
+        meanwhile. It has to fall, so that groups that stay leaderless do not block transfers for
+        ever."""
         self._first_led: dict[Group, int] = {}
-        """This maps each new partition that this broker leads, although its preferred replica is on
-        another broker, to the time when this broker was elected."""
+        """When this broker was elected in each new partition whose preferred replica is
+        elsewhere."""
         self._returns = PeriodicTask(reactor, "preferred leaders", self._check_returned)
 
     def start(self) -> None:

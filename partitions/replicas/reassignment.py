@@ -98,8 +98,8 @@ class Reassignments:
         self._manager = manager
         self._moves: dict[int, _Move] = {}
         self._questions: dict[int, list[_Question]] = {}
-        """These are the unsent queries whether a broker has created its replica for a reassignment,
-        by that broker's id. They are sent together at the end of the event loop's iteration."""
+        """Unsent queries whether a broker has created its replica, by broker id. They go out
+        together at the end of the pass."""
         manager.on_assignment = self._update
         rpc.serve(HAS_JOINED, _QUESTIONS, self._serve_has_joined)
 
@@ -150,8 +150,7 @@ class _Move:
         self._transfers = TransferBackoff(shared.reactor)
         self._timer: Timer | None = None
         self._task = PeriodicTask(shared.reactor, "reassignment", self._check)
-        """This task starts the partition's reassignment over if it has failed with an unexpected
-        exception."""
+        """Starts the reassignment over after an unexpected exception."""
         self._asked: set[ReplicaId] = set()
         self._joined: set[ReplicaId] = set()
         """The brokers of these replicas, which the reassignment is to add to the Raft group, have

@@ -40,9 +40,8 @@ _ANSWER: Final = tuple_of(
     waiting=Items(tuple_of(group=Int(0), behind=_NODES), _GROUPS_MAX),
     too_few=Items(Int(0), _GROUPS_MAX),
 )
-"""This is the format of a broker's reply when asked whether certain brokers may stop. It sorts the
-Raft groups that it leads into those that stay writable without them, those that will once other
-replicas catch up, and those that have too few replicas."""
+"""A broker's reply to whether certain brokers may stop: the groups it leads that stay writable
+without them, that will once other replicas catch up, and that have too few replicas."""
 
 
 class RiskCause(Enum):
@@ -59,25 +58,24 @@ class RiskCause(Enum):
 
 
 class StopRisk(NamedTuple):
-    """A Raft group (of a partition, the metadata or the key-value store) that may become unable to
-    take writes if a given broker stops, with the reason."""
+    """A Raft group that may become unable to take writes if a given broker stops, and why."""
 
     topic: str
     partition: int
     cause: RiskCause
     down: tuple[int, ...] = ()
-    """These brokers have other replicas of the partition, and do not respond."""
+    """Brokers with other replicas that do not respond."""
     behind: tuple[int, ...] = ()
-    """These brokers respond, but their replicas of the partition are not in sync."""
+    """Those that respond, but whose replicas are not in sync."""
     stopping: tuple[int, ...] = ()
     """The controller has already given these brokers permission to stop, so they may stop at any
     moment."""
     leaving: tuple[int, ...] = ()
-    """These brokers have other replicas of the partition, and are shutting down."""
+    """Brokers with other replicas that are shutting down."""
     not_storing: tuple[int, ...] = ()
-    """These brokers have other replicas of the partition, and their disks are full or hang."""
+    """Those whose disks are full or hang."""
     cut_off: tuple[int, ...] = ()
-    """These brokers run, but do not count because of the broken `links`."""
+    """Those that run, but do not count because of the broken `links`."""
     links: tuple[BrokenLink, ...] = ()
 
     @property

@@ -93,8 +93,7 @@ def _tell_if_done(on_done: Callable[[bool], None], result: Outcome) -> None:
 
 
 class PartitionReplica:
-    """One partition's replica on this broker. It serves request handlers as an `interface.Replica`,
-    and is the state machine (`engine.Application`) of the partition's Raft group."""
+    """An `interface.Replica` for handlers, and the `engine.Application` of its Raft group."""
 
     __slots__ = (
         "_admitted",
@@ -132,8 +131,7 @@ class PartitionReplica:
         led: Callable[[PartitionReplica], None],
         failed: Callable[[PartitionReplica, str], None],
     ) -> None:
-        """`led` is called when this replica becomes the confirmed leader or stops leading (see
-        `is_leader`), `failed` with the reason when it goes offline."""
+        """`led` is called when `is_leader` changes, and `failed` when the replica goes offline."""
         self.creation = creation
         self.topic = creation.topic
         self.topic_id = creation.topic_id
@@ -148,9 +146,8 @@ class PartitionReplica:
         self.delay_partition: DelayHooks | None = None
         self.group_handle: Group
         self._admitted: tuple[PartitionWriter, ...] = ()
-        """This caches the kinds of writers (such as producers or coordinators) that were found to
-        be allowed to append. It holds until the topic's kind (such as internal) or state (such as
-        being restored) changes."""
+        """The writers already found to be allowed; cleared when the topic's kind or state may have
+        changed."""
         self._closed_until_us = 0
         self._reactor = reactor
         self._trim_check: StatesScan | None = None
@@ -178,9 +175,10 @@ class PartitionReplica:
         return [node for index, node in held if self._end_at(index) >= offset]
 
     def _end_at(self, index: int) -> int:
-        """Return the Kafka log end offset of a follower whose last Raft entry is `index`. Return
-        NO_OFFSET if that entry is so old that it is deleted here, or would have to be read from
-        disk."""
+        """Return the log end offset of a follower whose last entry is `index`.
+
+        Return NO_OFFSET if that entry is deleted here, or would have to be read from the disk.
+        """
         try:
             with self.log.nowait():
                 return self.log.end_offset(index)
@@ -191,7 +189,6 @@ class PartitionReplica:
 
     @property
     def max_message_bytes(self) -> int:
-        """The topic's `max.message.bytes`."""
         return self.config.max_message_bytes
 
     @property
@@ -221,12 +218,11 @@ class PartitionReplica:
 
     @property
     def state(self) -> TopicState:
-        """The topic's lifecycle state, such as open or being restored, which decides who may
-        append.
+        """The topic's state, such as open or being restored, which decides who may append.
 
-        It is taken from the topic's settings, with two exceptions. It is CLOSING or OPENING while
-        the topic is being converted to a delay topic (which holds records until they are due). And
-        in a topic that is being restored, it is OPEN once this replica has finished its part.
+        It comes from the topic's settings, with two exceptions. It is CLOSING or OPENING while the
+        topic is converted to a delay topic. And during a restore, it is OPEN once this replica has
+        finished its part.
         """
         if self.delay_partition is None:
             if self.config.kind is DELAY_TOPIC:
@@ -237,9 +233,11 @@ class PartitionReplica:
         return OPEN if state is RESTORING and not self.log.is_restoring else state
 
     def kept_from(self) -> int:
-        """Return the first offset that retention must keep. It is 0 if the topic currently allows
-        no deletion. In a delay topic (which holds records until they are due), it protects the
-        undelivered records. Otherwise it is the log end offset."""
+        """Return the first offset that retention must keep.
+
+        That is 0 if the topic allows no deletion at present, and in a delay topic it protects the
+        undelivered records. Otherwise it is the log end offset.
+        """
         rules = self.config.kind.retention, self.state.retention
         if Retention.NOTHING in rules:
             return 0
@@ -248,8 +246,7 @@ class PartitionReplica:
         return self.end_offset
 
     def _admit(self, writer: PartitionWriter, acks: int = -1) -> int:
-        """Check that `writer` may append now, and return how many replicas must have the batch
-        before it is acknowledged.
+        """Check that `writer` may append now; return how many replicas an acknowledgement needs.
 
         Every client's batch passes here. Raises KafkaError if it is refused.
         """
@@ -331,10 +328,11 @@ class PartitionReplica:
     def write_state_control(
         self, kind: int, data: bytes, on_done: Callable[[bool], None] | None
     ) -> None:
-        """Propose a Raft entry without records that stores part of the state of a delay topic
-        (which holds records until they are due), such as its delivery progress. `on_done` runs
-        once, later, with True if the entry is committed. Raises KafkaError if it cannot be
-        proposed."""
+        """Propose an entry with part of a delay topic's state, such as its progress.
+
+        `on_done` runs once, later, with True if the entry is committed. Raises KafkaError if it
+        cannot be proposed.
+        """
         self._check_leader()
         if self._guard.low and not self._guard.has_space_to_roll():
             raise KafkaError(
@@ -459,8 +457,7 @@ class PartitionReplica:
     def _answer_duplicate(
         self, duplicate: Duplicate, wanted: int, on_done: OnAppend | None
     ) -> AppendOutcome | None:
-        """Answer a duplicate batch with the offset of the original, through `on_done` when the
-        original is committed.
+        """Answer a duplicate with the original's offset; `on_done` waits for its commit.
 
         As in Kafka, the append time is the stored batch's largest timestamp, of whichever type.
         """
@@ -486,8 +483,7 @@ class PartitionReplica:
     def _when_committed(
         self, index: int, wanted: int, outcome: AppendOutcome, on_done: OnAppend
     ) -> Callable[[Outcome], None]:
-        """Return the callback for entry `index` that calls `on_done` once the entry is committed
-        and on `wanted` replicas."""
+        """Return the callback that answers once entry `index` is on `wanted` replicas."""
         if wanted > 1 and above_majority(self.group_handle, wanted):
             return partial(self._committed_not_insync, index, wanted, outcome, on_done)
         return partial(self._appended, outcome, on_done)
@@ -500,8 +496,7 @@ class PartitionReplica:
         on_done: OnAppend,
         result: Outcome,
     ) -> None:
-        """After a batch's commit, go on waiting until `wanted` replicas have it
-        (`min.insync.replicas`)."""
+        """After the commit, go on waiting until `wanted` replicas have the batch."""
         if result is not Outcome.DONE:
             self._appended(outcome, on_done, result)
             return
@@ -543,14 +538,14 @@ class PartitionReplica:
         self._propose(EntryKind.CONTROL, 0, encode_trim(offset), done)
 
     def trim_to(self, offset: int) -> None:
-        """Propose a new log start offset for retention. Nothing happens if this replica cannot
-        propose now."""
+        """Propose a new log start offset for retention, if this replica can propose now."""
         self._offer(encode_trim(offset))
 
     def expire_producers(self, now_ms: int) -> None:
-        """If idle producers are due to expire, propose a Raft entry with the leader's wall-clock
-        time, so that all replicas expire the same ones. Nothing happens if this replica cannot
-        propose now."""
+        """If idle producers are due to expire, propose the leader's clock, if that is possible.
+
+        With the time in the log, all replicas expire the same ones.
+        """
         log = self.log
         if log.producers.may_expire():
             clock = log.states.expiry.wanted(now_ms, log.end, log.config.producer_expiration_ms)
@@ -558,13 +553,10 @@ class PartitionReplica:
                 self._offer(encode_clock(clock))
 
     def _offer(self, control: bytes) -> None:
-        """Propose a Raft entry without records, such as one that sets a new log start offset, if
-        this replica leads. A failure is ignored, since the periodic task that wants the entry
-        proposes it again.
+        """Propose a CONTROL entry if this replica leads; its periodic task retries a failure.
 
-        The entry is skipped if one of its kind is still uncommitted. That does not apply to a delay
-        topic (which holds records until they are due), since it may request a new log start offset
-        only once.
+        The entry is skipped if one of its kind is still uncommitted, except in a delay topic, which
+        may request a new log start offset only once.
         """
         pending = self.log.states.controls
         if self.is_leader and (
@@ -574,8 +566,7 @@ class PartitionReplica:
                 self.group_handle.propose(EntryKind.CONTROL, 0, control)
 
     def trim_here(self, offset: int) -> None:
-        """Delete the records below `offset` on this replica alone, without a Raft entry. They must
-        all be committed."""
+        """Delete the records below `offset` on this replica alone. They must all be committed."""
         if self.group_handle.pause.is_running:
             before = self.log.snapshot()
             self.log.apply_trim(offset, self.group_handle.node.commit)
@@ -593,21 +584,18 @@ class PartitionReplica:
 
     @property
     def is_restoring(self) -> bool:
-        """Whether this partition is being restored from tiered storage, and its log does not yet
-        list all the remote segments that precede its first local offset."""
+        """Whether a restore from tiered storage has yet to add some segments to the log."""
         return self.log.is_restoring
 
     def next_upload(self) -> SegmentUpload | None:
-        """Return the next segment to upload to tiered storage, or None if none is ready. Inside
-        `nowait()`, this raises WouldBlock if it would have to wait for the disk."""
+        """Return the next segment to upload, if one is ready. May raise WouldBlock in `nowait`."""
         try:
             return self.uploads.next_upload(self.last_stable_offset)
         except CorruptLog as error:
             raise self._distrusted(error) from error
 
     def upload_again(self, segment: RemoteSegment) -> SegmentUpload | None:
-        """Plan a new upload of a segment that was uploaded before. Return None unless all its
-        records are still on this broker's disk."""
+        """Plan to upload a segment again; None unless all its records are still on this disk."""
         try:
             return self.uploads.upload_again(segment)
         except CorruptLog as error:
@@ -616,8 +604,7 @@ class PartitionReplica:
     def name_uploaded(
         self, segments: Sequence[RemoteSegment], on_done: Callable[[bool], None]
     ) -> None:
-        """Propose an entry that records these uploaded segments in the log. Their objects must be
-        durable.
+        """Propose an entry that adds uploaded segments, whose objects must be durable.
 
         `on_done` runs once, later, with True if the entry is committed and the log now lists the
         segments. Raises KafkaError.
@@ -632,23 +619,22 @@ class PartitionReplica:
         self._propose(EntryKind.CONTROL, 0, encode_tiering(control), done)
 
     def commit_log_start(self, on_done: Callable[[bool], None]) -> None:
-        """Replicate this leader's log start offset through Raft, since retention may have advanced
-        it on this replica alone (`trim_here`). `on_done` runs once, later, with True if the entry
-        is committed. Raises KafkaError."""
+        """Replicate this leader's log start offset, which `trim_here` may have raised alone.
+
+        `on_done` runs once, later, with True if the entry is committed. Raises KafkaError.
+        """
         self._check_leader()
         payload = encode_trim(self.log.log_start_offset)
         self._propose(EntryKind.CONTROL, 0, payload, lambda result: on_done(result is Outcome.DONE))
 
     def trim_local(self, offset: int) -> None:
-        """Propose that replicas remove their copies of the uploaded records below `offset`; ignored
-        if this replica cannot."""
+        """Propose, if possible, that replicas drop their copies of uploads below `offset`."""
         if self.is_leader and min(offset, self.log.tier.end) > self.log.tier.local_start:
             with suppress(NotLeader, Overloaded, GroupOffline):
                 self.group_handle.propose(EntryKind.CONTROL, 0, encode_tiering(LocalTrim(offset)))
 
     def trim_local_here(self, offset: int) -> None:
-        """Remove this replica's local copies of the uploaded records below `offset`, without a Raft
-        entry."""
+        """Drop this replica's copies of the uploaded records below `offset`, without an entry."""
         if self.group_handle.pause.is_running:
             before = self.log.snapshot()
             self.log.apply_local_trim(offset, self.group_handle.node.commit)
@@ -656,7 +642,9 @@ class PartitionReplica:
 
     def drop_remote(self, on_done: Callable[[bool], None]) -> None:
         """Propose that the log forget its remote segments, and start with its local records.
-        `on_done` runs once, later: True if that is committed. Raises KafkaError."""
+
+        `on_done` runs once, later, with True if the entry is committed. Raises KafkaError.
+        """
         self._check_leader()
         payload = encode_tiering(DropRemote(self.log.local_start_offset))
         self._propose(EntryKind.CONTROL, 0, payload, lambda result: on_done(result is Outcome.DONE))
@@ -664,8 +652,10 @@ class PartitionReplica:
     # --- compaction
 
     def compactable(self, newest_ms: int) -> Compactable:
-        """Return what a log compaction would read now: the records below the last stable offset, in
-        closed segments that have no timestamp after `newest_ms`.
+        """Return what a compaction would read now.
+
+        That is the records below the last stable offset, in sealed segments with no timestamp after
+        `newest_ms`.
 
         A leader leaves out the entries that reachable followers still need, so that they get those
         rather than a snapshot. It stops waiting for them when the uncompacted bytes pass a limit,
@@ -682,17 +672,17 @@ class PartitionReplica:
         return self.log.compactable(min(node.commit, node.slowest_live_match), stable, newest_ms)
 
     def adopt(self, job: CompactionJob, files: Sequence[CompactedSegment]) -> bool:
-        """Replace the segments that the compaction `job` has read with the `files` that it has
-        written. Return False if the log has changed too much meanwhile. The next sync of the log
-        makes the change durable, and removes the files that are not needed any more."""
+        """Replace the sources of `job` by its `files`; False if the log has changed too much.
+
+        The log's next sync makes that durable, and removes the files that are no longer needed.
+        """
         before = self.log.snapshot()
         adopted = self.log.adopt(job, files)
         self._note_snapshot(before)
         return adopted
 
     def release_snapshot(self) -> None:
-        """Allow the files that were kept for sending a Raft snapshot to be deleted, unless a
-        follower is still receiving a snapshot."""
+        """Let the files kept for a snapshot be deleted, unless a follower still receives one."""
         states = [each.state for each in self.group_handle.node.progress.values()]
         if ProgressState.SNAPSHOT not in states:
             self.log.snapshot_sent()
@@ -749,8 +739,7 @@ class PartitionReplica:
         return records
 
     def _distrusted(self, error: CorruptLog) -> KafkaError:
-        """Take the replica offline after a read found corrupt data, and return the error that sends
-        the client to another replica."""
+        """Go offline after a corrupt read; return the error that sends the client elsewhere."""
         self.group_handle.take_offline(str(error))
         return storage_error(self.topic, self.partition)
 
@@ -805,16 +794,13 @@ class PartitionReplica:
     # --- engine.Application
 
     def appended(self, entries: Sequence[Entry]) -> None:
-        """Do nothing about appended entries: the log updates its producer and transaction state
-        itself."""
+        """Do nothing: the log updates its producers and transactions itself."""
 
     def truncated(self, first: int) -> None:
-        """Do nothing about a truncation: the log rolls back its producer and transaction state
-        itself."""
+        """Do nothing: the log reverts its producers and transactions itself."""
 
     def committed(self, index: int, offset: int) -> None:
-        """Advance the high watermark to `offset`, and apply the changes of the log start offset
-        that are now committed."""
+        """Advance the high watermark, and apply the CONTROL entries that are now committed."""
         self.high_watermark = max(offset, self.high_watermark)
         before = self.log.snapshot() if self.log.states.controls.first_index else None
         self.log.committed(index, offset)
@@ -868,8 +854,7 @@ class PartitionReplica:
         self._watchers.wake()
 
     def _abort_rewound_transactions(self) -> None:
-        """Abort the transactions that were open when a forced recovery or a restore rewound the
-        log.
+        """Abort the transactions that were open when a recovery or a restore rewound the log.
 
         Such a transaction may have lost its marker, or some of its records. It would hold back
         `read_committed` for ever, or share the outcome of its producer's next one. So it is aborted
@@ -885,16 +870,14 @@ class PartitionReplica:
                 self._write_marker(end, 1, None)
 
     def offline(self, reason: str) -> None:
-        """Stop serving clients, because this replica has been taken offline for `reason`. Callbacks
-        that wait for a change of the partition run later in this iteration of the event loop."""
+        """Stop serving clients. Watchers are woken later in this pass of the event loop."""
         self._close_delay_topic()
         self._resign()
         self._failed(self, reason)
         self._reactor.call_soon(self._watchers.wake)
 
     def read_snapshot(self, cursor: int, max_bytes: int) -> tuple[SnapshotMeta, bytes, bool]:
-        """Read the next chunk of the Raft snapshot for a follower. The snapshot consists of a
-        description of the partition's log, and of the files that log compaction has produced."""
+        """Read the next chunk of a follower's snapshot: the manifest, then compacted files."""
         return self.log.read_snapshot(cursor, max_bytes)
 
     def receive_snapshot(self, meta: SnapshotMeta) -> SnapshotSink:

@@ -52,8 +52,7 @@ class SyncWatch:
         self.is_slow = self.is_suspect = self.stalls = self.hangs = False
         self.average_us = 0
         self._overdue_us = 0
-        """This is how long the fsync in progress had taken at the last check, or 0 if that was
-        within the latency limit."""
+        """How long the running sync had taken at the last check; 0 if that was within the limit."""
         self._since_us: int | None = None
         """Since this time, the measured fsync latency has disagreed with the current verdict
         `is_slow`, which flips if that lasts. It is None while they agree."""
@@ -120,14 +119,13 @@ class SlowDisk:
         self._changed = changed
         self._watch = SyncWatch()
         self._heard_us: dict[int, int] = {}
-        """This maps each peer to the time when it last reported that its disk is slow."""
+        """When each peer last reported a slow disk."""
         self._stalling: dict[int, bool] = {}
         self._synced_bytes, self._progress_us = 0, reactor.now_us()
-        """These detect a stuck fsync of segment files. They are the total bytes synced so far, and
-        the last time at which that total grew or no write was waiting for such a sync."""
+        """To detect a stuck sync of segments: the bytes synced so far, and the last time at which
+        they grew or nothing waited."""
         self.hands_over = False
-        """This is true while the disk is so slow that other brokers should take over the
-        leaderships."""
+        """Whether the disk is so slow that other brokers should take the leaderships."""
         self._task = PeriodicTask(reactor, "slow disk", self._run_once)
         rpc.listen(TOPIC, ANYTHING, self._heard)
 

@@ -6,8 +6,7 @@ from typing import Any, NamedTuple
 
 
 class PartitionTiers(NamedTuple):
-    """The state of a partition's local files and of its remote segments, as its leader sees
-    them."""
+    """A partition's local files and remote segments, as its leader sees them."""
 
     local_start: int
     local_bytes: int
@@ -15,7 +14,7 @@ class PartitionTiers(NamedTuple):
     remote_bytes: int
     remote_segments: int
     lag_segments: int
-    """This many segments are sealed and wait for their upload."""
+    """Sealed segments that wait for their upload."""
     lag_bytes: int
     restoring: bool
     problem: str | None
@@ -26,15 +25,14 @@ class PartitionTiers(NamedTuple):
     """If the leader has stopped uploading to and deleting from tiered storage, this says why, with
     the fields of `claim.UploadStop`. Otherwise it is None."""
     pending_bytes: int
-    """This many bytes are not uploaded yet, including the active segment."""
+    """Bytes not uploaded yet, including the active segment."""
     pending_seconds: int
     """The oldest data that is not uploaded yet was written this many seconds ago."""
     bad_segments: int
 
 
 class TakeOver(NamedTuple):
-    """The result of an operator's request that this cluster become the only one that may write to
-    the object store of tiered storage, in place of another cluster."""
+    """The result of an operator's request that this cluster take the object store over."""
 
     reason: str
     """Only one cluster, the owner, may write to an object store for tiered storage. This says why
@@ -43,9 +41,8 @@ class TakeOver(NamedTuple):
     """A cluster marks the object store of tiered storage as its own by writing a token to it. This
     is the age of the newest such token, or -1 if there is none."""
     is_owner_active: bool
-    """This is true if another cluster may still be running and using the object store for tiered
-    storage: it has recently written the token by which a cluster marks the store as its own."""
+    """Whether another cluster has written an owner token recently, and so may still be running."""
     is_done: bool
     deleted_topics: list[str]
-    """These topics are deleted in this cluster, but may still have data in tiered storage. The
-    cluster removes that data once it has taken the object store over."""
+    """Deleted topics that may still have objects, which this cluster removes after the
+    take-over."""

@@ -42,8 +42,7 @@ class TimeKeeper:
         self._boundary = boundary_of(reactor)
         self._manager = manager
         self._waiting: deque[PartitionReplica] = deque()
-        """These replicas may have a file whose batch headers must still be verified against the
-        timestamps of their records. The first one is being verified now."""
+        """Replicas that may have a file to check. The first is being checked now."""
         self._found: list[PartitionReplica] = []
         """While all replicas are being scanned, this collects those that have a file whose batch
         headers must still be verified against the timestamps of their records."""

@@ -11,10 +11,9 @@ class ReplicaTraffic:
 
     def __init__(self) -> None:
         self.batches_in = self.messages_in = self.bytes_in = 0
-        """These count what producers have appended on this broker, committed or not. Duplicates do
-        not count."""
+        """What producers have appended here, committed or not, without duplicates."""
         self.reads = self.bytes_out = 0
-        """These count the consumers' reads that returned records, and their bytes."""
+        """Consumers' reads that returned records, and their bytes."""
 
     def came(self, messages: int, size: int) -> None:
         """Count an appended batch of `messages` records and `size` bytes."""

@@ -12,8 +12,7 @@ from raftlog.time_slices import slices
 
 OPERATION: Final = "high_watermarks"
 LOG_STARTS: Final = "log_starts"
-"""This names the RPC with which a broker asks another for the log start offsets of partitions,
-given by their Raft group ids. Releases before 0.5.0 answer it with an error."""
+"""The RPC for log start offsets by Raft group. Releases before 0.5.0 answer it with an error."""
 ASK_US: Final = 1_000_000
 CALL_PARTITIONS: Final = 2000
 UNKNOWN: Final = -1
