@@ -22,7 +22,7 @@ from jepsen.checkers.coverage import CUT, READ_BACK, TIERING, UPLOADED, doubt_ti
 from jepsen.checkers.transactions.isolation import MODELS
 from jepsen.checkers.verdict import Verdict
 from jepsen.clients.client import Unsuitable
-from jepsen.faults import doubts, evidence, kind_of, prepare
+from jepsen.faults import evidence, inconclusive, kind_of, prepare
 from jepsen.faults.clients import CLIENT_FAULTS, NOT_SEPARATE
 from jepsen.histories import files
 from jepsen.histories.operation import INFO, NEMESIS, RUN, Op
@@ -50,18 +50,18 @@ NEEDED: Final = {"workload", "system", "faults", "seed", "ended", "verdict"}
 RESULTS: Final = "results.json"
 REPORT: Final = "report.html"
 LATEST: Final = "latest"
-NO_FAULT: Final = doubts.NO_FAULT
-NO_EFFECT: Final = doubts.NO_EFFECT
-NO_EFFECT_SEEN: Final = doubts.NO_EFFECT_SEEN
+NO_FAULT: Final = inconclusive.NO_FAULT
+NO_EFFECT: Final = inconclusive.NO_EFFECT
+NO_EFFECT_SEEN: Final = inconclusive.NO_EFFECT_SEEN
 ADMINISTRATION: Final = "administration"
 """Under this key, a simulation's statistics (`Verdict.figures`) count the administrative requests
 of each kind that the cluster accepted and that had something to do."""
 LEFT_BEHIND: Final = "left behind"
 OF_THE_RUN: Final = (
     LEFT_BEHIND,
-    doubts.NOT_INJECTABLE,
-    doubts.UNTESTED,
-    doubts.LEADERS,
+    inconclusive.NOT_INJECTABLE,
+    inconclusive.UNTESTED,
+    inconclusive.LEADERS,
     "faults",
     evidence.RAN,
     evidence.NOT_RUN,
@@ -203,7 +203,7 @@ def make(options: RunOptions, directory: Path, watch: Watch) -> Verdict:
     with explained(users, directory):
         verdict = judge(history_of(directory), options.workload, options.consistency_model)
     if left_out:
-        verdict.figures[doubts.NOT_INJECTABLE] = left_out
+        verdict.figures[inconclusive.NOT_INJECTABLE] = left_out
     verdict.figures |= seen
     doubt_tiering(verdict)
     _doubt_faults(verdict, options.plan.faults)
@@ -241,13 +241,13 @@ def _doubt_faults(verdict: Verdict, faults: Sequence[str]) -> None:
     was injected or none had an effect."""
     figures = verdict.figures
     effects = {row["had_effect"] for row in figures.get(evidence.EFFECTS, ())}
-    if faults and set(faults) <= set(figures.get(doubts.NOT_INJECTABLE, ())):
+    if faults and set(faults) <= set(figures.get(inconclusive.NOT_INJECTABLE, ())):
         verdict.doubt(NO_FAULT)
     elif faults and not effects and not figures.get("availability"):
-        verdict.doubt(doubts.NONE_INJECTED)
+        verdict.doubt(inconclusive.NONE_INJECTED)
     elif effects and True not in effects:
         verdict.doubt(NO_EFFECT_SEEN if None in effects else NO_EFFECT)
-    for reason in figures.get(doubts.UNTESTED, ()):
+    for reason in figures.get(inconclusive.UNTESTED, ()):
         verdict.doubt(reason)
 
 

@@ -22,11 +22,11 @@ from partitions.client import Address, Client, ClientError
 from partitions.client.security.authentication import Password
 from partitions.client.trio_sockets import TrioSockets
 from partitions.copy.backup import history, layout, pruning, verification
-from partitions.copy.backup.accidents import offsets_of, some_of
 from partitions.copy.backup.decisions import DecisionLog
 from partitions.copy.backup.encryption import Passphrase
 from partitions.copy.backup.files import STORE, USERS
 from partitions.copy.backup.layout import RecoveryPoint
+from partitions.copy.backup.loss_warnings import offsets_of, some_of
 from partitions.copy.backup.plan import RestoreSelection
 from partitions.copy.backup.repository import Repository
 from partitions.copy.backup.restore import BackupRestore, RestoreOptions

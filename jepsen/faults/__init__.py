@@ -5,7 +5,7 @@ nodes, and `network` those of links; `clients`, `disks`, `clocks`, `transfers`, 
 `replacements` and `commands` are named after their faults. `targets` selects the affected nodes.
 `Fault.end` and `System.heal` end a fault.
 
-Each fault checks whether it had an effect, and returns that as `evidence`. `doubts` words the
+Each fault checks whether it had an effect, and returns that as `evidence`. `inconclusive` words the
 reasons why the faults of a run have tested too little, and `words` describes a fault to people.
 """
 

@@ -18,7 +18,7 @@ from typing import Any, Final
 import trio
 
 from jepsen.clients.client import AsyncClient, Client, Unknown, Unsuitable
-from jepsen.faults import doubts, evidence, is_between_nodes
+from jepsen.faults import evidence, inconclusive, is_between_nodes
 from jepsen.faults.schedule import (
     LEADER_CUT_OFF,
     at_pace,
@@ -312,22 +312,24 @@ class LiveRun(RunContext):
         figures |= {evidence.NOT_RUN: ", ".join(idle)} if idle else {}
         has_peers = len(self._system.nodes) > 1
         if self._missing:
-            untested.append(doubts.never_ran(list(self._missing)))
+            untested.append(inconclusive.never_ran(list(self._missing)))
         for fault in ALWAYS_EFFECTIVE if self._plan.are_named else ():
             if {row["had_effect"] for row in self.effects if row["fault"] == fault} == {False}:
-                untested.append(doubts.stopped_nothing(fault))
+                untested.append(inconclusive.stopped_nothing(fault))
         if not self._has_failed_over:
-            untested.append(doubts.NO_LEADER)
+            untested.append(inconclusive.NO_LEADER)
         needs_links = has_peers and any(map(is_between_nodes, self._plan.faults))
         # A system that starts no processes may have no network, and the user has not named one.
         needs_links &= self._plan.are_named or isinstance(self._system, Processes)
         if needs_links and self._system.links.is_bypassed():
-            untested.append(doubts.BYPASSED)
+            untested.append(inconclusive.BYPASSED)
         if untested:
-            figures[doubts.UNTESTED] = untested
+            figures[inconclusive.UNTESTED] = untested
         if self.effects and has_peers and not self._leaders.has_changed:
             is_known = self._leaders.knows_any
-            figures[doubts.LEADERS] = doubts.SAME_LEADERS if is_known else doubts.UNKNOWN_LEADERS
+            figures[inconclusive.LEADERS] = (
+                inconclusive.SAME_LEADERS if is_known else inconclusive.UNKNOWN_LEADERS
+            )
         return figures
 
     def count_writes(self) -> Callable[[], int]:

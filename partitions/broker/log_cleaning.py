@@ -26,11 +26,11 @@ from partitions.broker.table_upkeep import TableUpkeep
 from partitions.replicas.compaction import Compactions, Compactor
 from partitions.replicas.manager import ReplicaManager
 from partitions.replicas.times import TimeKeeper
+from partitions.tiering.job_context import JobContext
 from partitions.tiering.owned_store import OwnedStore
 from partitions.tiering.ownership import ClusterAccess, Ownership
 from partitions.tiering.scheduler import Queues, TieringLimits
 from partitions.tiering.service import Tiering
-from partitions.tiering.surroundings import Surroundings
 from raftlog.boundary import PAUSE_US, PeriodicTask
 from raftlog.cbor_schema import BOOL
 from raftlog.seams import FileSystem, Reactor
@@ -143,8 +143,8 @@ class LogUpkeep:
         )
         ownership = Ownership(reactor, objects, cluster, queues.limits, self.tier_soon)
         owned = OwnedStore(objects, ownership)
-        around = Surroundings(reactor, fs, owned, ownership, queues, image, control.catch_up)
-        self.tiering = Tiering(around, manager, cluster)
+        context = JobContext(reactor, fs, owned, ownership, queues, image, control.catch_up)
+        self.tiering = Tiering(context, manager, cluster)
         control.watch_image(self._image_changed)
         self._retention = PeriodicJob(
             reactor,

@@ -23,7 +23,7 @@ The modules, in the order in which to read them:
 - `copies` inspects a directory, `report` serializes the result, and `comparing` finds the best
   survivor.
 - `forcing` forces the groups on that survivor, and `following` prepares the other survivors.
-- `salvage` builds the new log of a damaged partition. It reads through `remains`, `batches` and
+- `salvage` builds the new log of a damaged partition. It reads through `damaged_log`, `batches` and
   `object_store`, and `markers` decides which transactions to abort.
 - `store` has what differs for the key-value store, which `quorate meta recover` also finds in the
   directory of a member.

@@ -22,7 +22,7 @@ from partitions.records import (
     parse_header,
 )
 from partitions.recover.batches import IntactBatch
-from partitions.recover.remains import OffsetGap, Remains
+from partitions.recover.damaged_log import OffsetGap, Remains
 from partitions.storage.states.transactions import is_abort, marker_of
 
 _MARKER_BYTES = len(

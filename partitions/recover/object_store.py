@@ -8,7 +8,7 @@ from typing import NamedTuple
 from partitions.object_stores.seam import ObjectStoreDenied, ObjectStoreError
 from partitions.records.header import HEADER_BYTES, parse_header
 from partitions.recover.batches import IntactBatch
-from partitions.recover.remains import OffsetGap, Remains
+from partitions.recover.damaged_log import OffsetGap, Remains
 from partitions.storage.remote.index import CHUNK_BYTES, RemoteIndex, chunks_of
 from partitions.storage.remote.segments import RemoteSegment
 from raftlog.errors import Misconfigured

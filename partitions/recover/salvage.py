@@ -22,9 +22,9 @@ from partitions.records.header import NO_TIMESTAMP
 from partitions.records.imported import SPAN_MAX
 from partitions.recover.batches import IntactBatch, stamped
 from partitions.recover.copies import AHEAD_OF_ITS_LOG, LocalReplica
+from partitions.recover.damaged_log import OffsetGap, Remains
 from partitions.recover.markers import Abort, LostMarkers
 from partitions.recover.object_store import Bucket, FetchedRange, filled
-from partitions.recover.remains import OffsetGap, Remains
 from partitions.replicas.creation import PARTITIONS_DIRECTORY, Creation
 from partitions.storage import LogConfig, PartitionLog
 from partitions.storage.compaction.index import IndexBuilder, index_name

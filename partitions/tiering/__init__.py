@@ -11,7 +11,7 @@
     scrub, moving   find bad objects, and those that a new URL lacks, both with `checks`
     ownership       decides whether this cluster may change the object store at all, by the
                     `owner_tokens` there; `owned_store` enforces that for all jobs
-    surroundings    bundles what the jobs use of their broker
+    job_context     bundles what the jobs use of their broker
 
 A log *names* an object once a committed entry has added it to the log's list of remote segments.
 The rules:

@@ -36,9 +36,9 @@ from partitions.storage.remote.manifest import (
     read_head,
 )
 from partitions.storage.remote.segments import RemoteSegment, parse_key
+from partitions.tiering.job_context import JobContext
 from partitions.tiering.ownership import removal_wait_us
 from partitions.tiering.restore import TERM, waiting_restore
-from partitions.tiering.surroundings import Surroundings
 from raftlog.logs import get_logger
 from raftlog.tasks import Call
 
@@ -77,10 +77,10 @@ class _Found(NamedTuple):
     """The highest end offset of the segments in a listing of the partition's folder."""
 
 
-def new_serial(replica: PartitionReplica, around: Surroundings) -> int:
+def new_serial(replica: PartitionReplica, context: JobContext) -> int:
     """Return a new serial number for the keys of the objects that a leader uploads from now on. It
     consists of the commit index and some random bits."""
-    random = around.reactor.random.getrandbits(RANDOM_BITS)
+    random = context.reactor.random.getrandbits(RANDOM_BITS)
     return replica.group_handle.node.commit << RANDOM_BITS | random
 
 
@@ -93,7 +93,7 @@ class Claim:
         replica: PartitionReplica,
         prefix: str,
         writer: ManifestWriter,
-        around: Surroundings,
+        context: JobContext,
         leads: Callable[[], bool],
     ) -> None:
         self.is_held = False
@@ -109,7 +109,7 @@ class Claim:
         self._replica = replica
         self._prefix = prefix
         self._writer = writer
-        self._around = around
+        self._context = context
         self._leads = leads
         self._has_marker = False
 
@@ -147,11 +147,11 @@ class Claim:
                 "another cluster writes to its folder in the object store", 0, 0, found
             )
         if stop is not None and stop.id == self.accepted:
-            if name := await waiting_restore(self._around, self._prefix):
+            if name := await waiting_restore(self._context, self._prefix):
                 stop = stop._replace(reason=f"the restore of {name} still copies from its folder")
             else:
                 stop, self.discards, is_overtaken = None, True, False
-                self._accepted_us = self._around.reactor.now_us()
+                self._accepted_us = self._context.reactor.now_us()
         if stop is not None and stop != self.stop:
             log.error(
                 "uploads and removals are stopped",
@@ -160,11 +160,11 @@ class Claim:
             )
         self.stop = stop
         self.discards &= stop is None
-        if not self._around.ownership.may_write:
+        if not self._context.ownership.may_write:
             return False  # after a start, the stop is shown before anything can be written
         if (stop is not None or is_overtaken) and not self._has_marker:
             put = partial(
-                self._around.store.put, keep_key(self._prefix), BytesContent(_MARKER_TEXT)
+                self._context.store.put, keep_key(self._prefix), BytesContent(_MARKER_TEXT)
             )
             await Call[None](put)
             self._has_marker = True
@@ -197,9 +197,9 @@ class Claim:
         minutes, so that the original, if it is running, can take the folder back and so cancel the
         deletion.
         """
-        around = self._around
-        wait_us = 0 if around.ownership.has_tokens else removal_wait_us(around.queues.limits())
-        return around.reactor.now_us() >= self._accepted_us + wait_us
+        context = self._context
+        wait_us = 0 if context.ownership.has_tokens else removal_wait_us(context.queues.limits())
+        return context.reactor.now_us() >= self._accepted_us + wait_us
 
     def discarded(self) -> None:
         """Record that the deletion which an operator has approved is complete: the partition's
@@ -212,7 +212,7 @@ class Claim:
         heads: list[Head] = []
         keys, more, end = [f"{self._prefix}/{after}"], True, 0
         while more:
-            keys, more = await page_of(self._around.store, self._prefix, keys[-1])
+            keys, more = await page_of(self._context.store, self._prefix, keys[-1])
             own = [key for key in keys if key.rpartition("/")[0] == self._prefix]
             heads = sorted([*heads, *filter(None, map(parse_head, own))])[-1:]
             end = max([end, *[name.end for name in filter(None, map(parse_key, own))]])
@@ -223,7 +223,7 @@ class Claim:
         known_end = replica.high_watermark
         if found.head is not None:
             try:
-                manifest, page = await read_head(self._around.store, self._prefix, found.head)
+                manifest, page = await read_head(self._context.store, self._prefix, found.head)
             except BadManifest:
                 known_end = start  # nothing says whose the later objects are
             else:
@@ -253,10 +253,10 @@ class Claim:
         leader has checked their contents."""
 
         def lacks() -> bool:
-            topic = self._around.image().topics.get(self._replica.topic_id)
+            topic = self._context.image().topics.get(self._replica.topic_id)
             return topic is not None and len(topic.partitions) < count
 
-        return lacks() and await Call[bool](self._around.catch_up) and lacks()
+        return lacks() and await Call[bool](self._context.catch_up) and lacks()
 
     def _lacks(self, start: int, end: int, found: _Found) -> UploadStop:
         text = f"the object store has offsets {start} to {end - 1}, which its log does not name"

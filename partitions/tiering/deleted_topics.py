@@ -20,9 +20,9 @@ from partitions.object_stores.seam import page_of
 from partitions.storage.remote.folders import KEEP
 from partitions.storage.remote.manifest import parse_head
 from partitions.storage.remote.segments import parse_key
+from partitions.tiering.job_context import JobContext
 from partitions.tiering.restore import waiting_restore
 from partitions.tiering.scheduler import Job, grace_us
-from partitions.tiering.surroundings import Surroundings
 from raftlog.backoff import Backoff
 from raftlog.logs import get_logger
 
@@ -38,15 +38,15 @@ class DeletedTopic:
     """Deletes the objects in the folder of one deleted topic."""
 
     def __init__(
-        self, topic: str, prefix: str, around: Surroundings, forget: Callable[[], None]
+        self, topic: str, prefix: str, context: JobContext, forget: Callable[[], None]
     ) -> None:
         """Prepare to delete the objects below `prefix`. `forget` is called when the work is done,
         and asks the controller to drop the deleted topic from its metadata. That request may be
         lost."""
-        self.job = Job(around.queues.removals, f"the deleted topic {topic}", self._turn)
+        self.job = Job(context.queues.removals, f"the deleted topic {topic}", self._turn)
         self._topic = topic
         self._prefix = prefix
-        self._around = around
+        self._context = context
         self._forget = forget
         self._due_us = 0
         self._intervals = Backoff(1, LISTING_INTERVALS)
@@ -69,23 +69,23 @@ class DeletedTopic:
             self.job.want()
 
     def _is_due(self) -> bool:
-        return self._around.ownership.may_remove and self._around.reactor.now_us() >= self._due_us
+        return self._context.ownership.may_remove and self._context.reactor.now_us() >= self._due_us
 
     async def _turn(self) -> bool:
         """List one page of the deleted topic's objects in the object store, and delete them. Return
         whether more pages follow."""
-        around = self._around
+        context = self._context
         if not self._is_due():
             return False
-        keys, more = await page_of(around.store, self._prefix, self._after)
+        keys, more = await page_of(context.store, self._prefix, self._after)
         if own := [key for key in keys if self._is_of_a_broker(key)]:
             self._quiet_us = None
             if await self._is_kept():
                 self._forget()
                 return self._pause()
-            if not self._has_removed and await waiting_restore(around, self._prefix):
+            if not self._has_removed and await waiting_restore(context, self._prefix):
                 return self._pause()
-            await around.queues.remove(around.store, own)
+            await context.queues.remove(context.store, own)
             self._has_removed = True
         self._after = keys[-1] if more else ""
         return more or self._listed()
@@ -96,7 +96,7 @@ class DeletedTopic:
 
     async def _is_kept(self) -> bool:
         markers = f"{self._prefix}/{KEEP}"
-        keys, _ = await page_of(self._around.store, self._prefix, markers)
+        keys, _ = await page_of(self._context.store, self._prefix, markers)
         is_kept = any(key.startswith(markers) for key in keys)
         if is_kept:
             log.warning(
@@ -113,7 +113,7 @@ class DeletedTopic:
         if self._has_removed:
             self._has_removed = False
             return self._pause()
-        now_us, limits = self._around.reactor.now_us(), self._around.queues.limits()
+        now_us, limits = self._context.reactor.now_us(), self._context.queues.limits()
         if self._quiet_us is None and self._all_heard:
             self._quiet_us = now_us
         if self._quiet_us is not None and now_us >= self._quiet_us + grace_us(limits):
@@ -123,6 +123,6 @@ class DeletedTopic:
         return False
 
     def _pause(self) -> bool:
-        interval_us = self._around.queues.limits().interval_us
-        self._due_us = self._around.reactor.now_us() + self._intervals.next() * interval_us
+        interval_us = self._context.queues.limits().interval_us
+        self._due_us = self._context.reactor.now_us() + self._intervals.next() * interval_us
         return False

@@ -38,11 +38,11 @@ from partitions.storage.remote.objects import Packer, SegmentUpload
 from partitions.storage.remote.segments import RemoteList, RemoteSegment
 from partitions.tiering.claim import Claim, new_serial
 from partitions.tiering.garbage import RemoteGarbage
+from partitions.tiering.job_context import JobContext, OnDone
 from partitions.tiering.ownership import removal_wait_us
 from partitions.tiering.restore import TieredRestore
 from partitions.tiering.scheduler import Job
 from partitions.tiering.scrub import RemoteScrub
-from partitions.tiering.surroundings import OnDone, Surroundings
 from raftlog.backoff import Backoff, pause_after
 from raftlog.errors import CorruptLog, ReadFailed
 from raftlog.logs import get_logger
@@ -94,7 +94,7 @@ class TierLeader:
     the manifests that list them, and deletes unneeded objects."""
 
     def __init__(
-        self, replica: PartitionReplica, prefix: str, facts: TopicFacts, around: Surroundings
+        self, replica: PartitionReplica, prefix: str, facts: TopicFacts, context: JobContext
     ) -> None:
         """Prepare the tiered storage jobs of one partition's leader, whose objects are in the
         folder `prefix`. `replica` must have committed an entry of its own term."""
@@ -105,18 +105,18 @@ class TierLeader:
         self.bad: dict[RemoteSegment, str] = {}
         """What is wrong with each segment that has a missing or damaged object."""
         self._prefix = prefix
-        self._around = around
-        self._writer = ManifestWriter(around.store, prefix, self.term)
-        self.claim = Claim(replica, prefix, self._writer, around, lambda: self.leads)
-        queues = around.queues
+        self._context = context
+        self._writer = ManifestWriter(context.store, prefix, self.term)
+        self.claim = Claim(replica, prefix, self._writer, context, lambda: self.leads)
+        queues = context.queues
         self._manifests = Job(queues.manifests, self.name, partial(self._turn, self._manage))
         self._uploads = Job(queues.uploads, self.name, partial(self._turn, self._upload))
         self._removals = Job(queues.removals, self.name, partial(self._turn, self._remove))
         self._restores = Job(queues.restores, self.name, partial(self._turn, self._restore_some))
-        self._scrub = RemoteScrub(replica, around, lambda: self.leads, self.bad, self.found_bad)
+        self._scrub = RemoteScrub(replica, context, lambda: self.leads, self.bad, self.found_bad)
         own = self._manifests, self._uploads, self._removals, self._restores
         self.jobs = *own, *self._scrub.jobs
-        self._serial = new_serial(replica, around)
+        self._serial = new_serial(replica, context)
         self._is_off = False
         """Whether the controller has confirmed that tiering is off, and the log names no
         segment."""
@@ -177,7 +177,7 @@ class TierLeader:
             for job in self.jobs:
                 job.cancel()
             return
-        ownership = self._around.ownership
+        ownership = self._context.ownership
         if self.replica.is_restoring and self._is_wanted():
             if ownership.may_write:
                 self._restores.want()  # nothing is removed meanwhile: copies are unnamed at first
@@ -195,7 +195,7 @@ class TierLeader:
             if self._is_sweep_due():
                 self._swept()
                 self._manifests.want()
-            elif self.claim.lacks_marker and self._around.ownership.may_write:
+            elif self.claim.lacks_marker and self._context.ownership.may_write:
                 self._manifests.want()
             return
         is_outdated = self._is_off == self._is_wanted() or self._description() != self._described
@@ -204,10 +204,11 @@ class TierLeader:
         self._want_the_rest()
 
     def _is_check_due(self) -> bool:
-        around = self._around
-        due_us = self._checked_us + removal_wait_us(around.queues.limits()) // CLAIM_CHECKS
+        context = self._context
+        due_us = self._checked_us + removal_wait_us(context.queues.limits()) // CLAIM_CHECKS
         return (
-            not (around.ownership.has_tokens or self._is_off) and around.reactor.now_us() >= due_us
+            not (context.ownership.has_tokens or self._is_off)
+            and context.reactor.now_us() >= due_us
         )
 
     def _want_the_rest(self) -> None:
@@ -215,7 +216,7 @@ class TierLeader:
             self._uploads.want()
         if (garbage := self._garbage) is not None:
             has_moved = self._swept_start < garbage.log_start
-            sweeps = self._around.ownership.may_remove and (has_moved or self._is_sweep_due())
+            sweeps = self._context.ownership.may_remove and (has_moved or self._is_sweep_due())
             if self._former_heads or self.claim.discards or sweeps:
                 self._removals.want()
 
@@ -233,16 +234,18 @@ class TierLeader:
         """Return the offset below which local segments may be deleted, because they are safe in the
         object store: the partition's manifest there lists them, and none of their objects is known
         to be missing or damaged."""
-        if self._described is None or not (self.claim.is_held and self._around.ownership.may_write):
+        if self._described is None or not (
+            self.claim.is_held and self._context.ownership.may_write
+        ):
             return 0
         start = self.replica.local_start_offset
         return min([self._described.segments.end, *[x.base for x in self.bad if x.end > start]])
 
     async def _turn(self, work: Callable[[], Coroutine[Any, Any, bool]]) -> bool:
         try:
-            return self.leads and not self._around.ownership.refusal and await work()
+            return self.leads and not self._context.ownership.refusal and await work()
         except ObjectStoreError:
-            if not self.leads or self._around.ownership.refusal:
+            if not self.leads or self._context.ownership.refusal:
                 return False
             self._sweep_intervals.reset()
             self._sweep_us = min(self._sweep_us, self._time_after(SWEEP_INTERVALS_MIN))
@@ -283,7 +286,7 @@ class TierLeader:
             self._restore = None
             return False
         if self._restore is None:
-            self._restore = TieredRestore(self.replica, self._prefix, self._around.store)
+            self._restore = TieredRestore(self.replica, self._prefix, self._context.store)
         serial, copies = self._serial, await self._restore.copy_next()
         return bool(copies) and await self._name(copies, serial)
 
@@ -301,7 +304,7 @@ class TierLeader:
         return False
 
     async def _holds_claim(self) -> bool:
-        was_held, began_us = self.claim.is_held, self._around.reactor.now_us()
+        was_held, began_us = self.claim.is_held, self._context.reactor.now_us()
         if not await self.claim.holds() and was_held:
             self._described = self._garbage = None
             self._manifests.want()
@@ -317,7 +320,7 @@ class TierLeader:
         replica = self.replica
         if self._is_wanted():
             self._is_off = False
-        elif not self._is_off and await Call[bool](self._around.catch_up):
+        elif not self._is_off and await Call[bool](self._context.catch_up):
             if self._is_wanted() or self._namings:
                 return
             self._turns_off = True
@@ -325,7 +328,7 @@ class TierLeader:
                 if not replica.log.tier.reach or await self._commit(replica.drop_remote):
                     self._is_off = True
                     # A removal that arrives late must not meet a new upload.
-                    self._serial = max(self._serial + 1, new_serial(replica, self._around))
+                    self._serial = max(self._serial + 1, new_serial(replica, self._context))
             finally:
                 self._turns_off = False
 
@@ -398,7 +401,7 @@ class TierLeader:
     ) -> RemoteSegment | None:
         """Upload a segment and update the metrics. Return None if the upload was cancelled, or
         retention has removed the file."""
-        queues = self._around.queues
+        queues = self._context.queues
         queues.uploads.spend(plan.size)
         queues.counters.copy_requests += 1
         try:
@@ -419,10 +422,10 @@ class TierLeader:
         A retry has the same keys and the same bytes, so it does not matter which attempt arrives
         last. The repair of a `former` upload reuses its keys too.
         """
-        store = self._around.store
+        store = self._context.store
         term = self.term if former is None else former.term
         serial = self._serial if former is None else former.serial
-        packer = Packer(self._around.fs, plan, self._prefix, term, serial)
+        packer = Packer(self._context.fs, plan, self._prefix, term, serial)
 
         def begin(done: Done) -> None:
             self._transfer = store.put(packer.data_key, packer, done)
@@ -442,7 +445,7 @@ class TierLeader:
         if not self.replica.log.tier.segments.names(segment.data_key):
             return
         if segment not in self.bad:
-            self._around.queues.counters.bad_segments += 1
+            self._context.queues.counters.bad_segments += 1
             log.warning("an object of tiered storage is bad", partition=self.name, reason=fault)
         self.bad[segment] = fault
         if len(self.bad) > BAD_MAX:
@@ -458,7 +461,7 @@ class TierLeader:
 
     def _to_repair(self) -> RemoteSegment | None:
         named = self.replica.log.tier.segments
-        now_us = self._around.reactor.now_us()
+        now_us = self._context.reactor.now_us()
         due = [x for x in self.bad if self._repairs.get(x, _Repairs()).not_before_us <= now_us]
         return min([x for x in due if self.can_repair(x) and named.names(x.data_key)], default=None)
 
@@ -482,11 +485,11 @@ class TierLeader:
     # --- removing
 
     def _time_after(self, intervals: int) -> int:
-        interval_us = self._around.queues.limits().interval_us
-        return self._around.reactor.now_us() + intervals * interval_us
+        interval_us = self._context.queues.limits().interval_us
+        return self._context.reactor.now_us() + intervals * interval_us
 
     def _is_sweep_due(self) -> bool:
-        return self._around.reactor.now_us() >= self._sweep_us
+        return self._context.reactor.now_us() >= self._sweep_us
 
     def _swept(self) -> None:
         self._sweep_us = self._time_after(self._sweep_intervals.next())
@@ -494,7 +497,7 @@ class TierLeader:
     async def _remove(self) -> bool:
         heads, self._former_heads = self._former_heads, []
         keys = [head_key(self._prefix, *head) for head in heads]
-        await self._around.queues.remove(self._around.store, keys)
+        await self._context.queues.remove(self._context.store, keys)
         return await self._sweep()
 
     async def _sweep(self) -> bool:
@@ -508,7 +511,7 @@ class TierLeader:
             if self.claim.is_discard_due():
                 await self._discard()
             return False
-        if not self._around.ownership.may_remove:
+        if not self._context.ownership.may_remove:
             return False
         if self._swept_start < garbage.log_start:
             last, more = await self._sweep_page(garbage, self._trimmed)
@@ -527,13 +530,13 @@ class TierLeader:
     async def _sweep_page(self, garbage: RemoteGarbage, after: str) -> tuple[str, bool]:
         """List one page of the partition's objects after the key `after`, and delete those that
         `garbage` declares unneeded. Return the page's last key, and whether more pages follow."""
-        store, stored = self._around.store, head_key(self._prefix, *self._writer.head)
+        store, stored = self._context.store, head_key(self._prefix, *self._writer.head)
         keys, more = await page_of(store, self._prefix, after)
         found = [*filter(garbage.has, keys)]
         # List first, then check the claim: objects of another cluster that writes here would look
         # like garbage, but its manifest ends the claim.
         if (found or not more) and await self._holds_claim() and self._garbage is not None:
-            await self._around.queues.remove(store, found)
+            await self._context.queues.remove(store, found)
         if not (more or self._is_off or stored <= after or stored in keys):
             self._described = None  # the manifest has vanished
         return keys[-1] if keys else "", more
@@ -541,13 +544,13 @@ class TierLeader:
     async def _discard(self) -> None:
         """Delete the segments that a diverged copy of this log has uploaded to the partition's
         folder, whatever their Raft terms. An operator has approved that."""
-        store, keys, more = self._around.store, [""], True
+        store, keys, more = self._context.store, [""], True
         while more:
             keys, more = await page_of(store, self._prefix, keys[-1])
             if not (await self.claim.confirm() and await self._holds_claim() and self._garbage):
                 return
             found = [*filter(self._garbage.has_or_is_foreign, keys)]
-            await self._around.queues.remove(store, found)
+            await self._context.queues.remove(store, found)
         # The marker goes last, so that it protects the folder until the discard is complete.
-        await self._around.queues.remove(store, [keep_key(self._prefix)])
+        await self._context.queues.remove(store, [keep_key(self._prefix)])
         self.claim.discarded()

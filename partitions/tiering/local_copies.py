@@ -11,9 +11,9 @@ from partitions.replicas.offline import offline_if_damaged
 from partitions.replicas.replica import PartitionReplica
 from partitions.storage.remote.segments import RemoteSegment
 from partitions.tiering.checks import fault_of
+from partitions.tiering.job_context import JobContext
 from partitions.tiering.leader import TierLeader
 from partitions.tiering.scheduler import Job
-from partitions.tiering.surroundings import Surroundings
 
 SEGMENTS_PER_TURN: Final = 256
 
@@ -26,14 +26,14 @@ class LocalCopies:
     """
 
     def __init__(
-        self, replica: PartitionReplica, manager: ReplicaManager, around: Surroundings
+        self, replica: PartitionReplica, manager: ReplicaManager, context: JobContext
     ) -> None:
         self.replica = replica
         self.leader: TierLeader | None = None
         name = f"{replica.topic}-{replica.partition}"
-        self.job = Job(around.queues.local_retention, name, self._turn)
+        self.job = Job(context.queues.local_retention, name, self._turn)
         self._manager = manager
-        self._around = around
+        self._context = context
 
     def look(self) -> None:
         """Schedule the deletion of this replica's uploaded segments from the disk, if local
@@ -51,7 +51,7 @@ class LocalCopies:
             end = replica.log.tier.end
         else:
             return None
-        now_ms = self._around.reactor.wall_ms()
+        now_ms = self._context.reactor.wall_ms()
         return replica.uploads.local_retention_target(
             now_ms, config.local_ms, config.local_bytes, end
         )
@@ -63,7 +63,7 @@ class LocalCopies:
         named = replica.log.tier.segments.since(replica.log.tier.local_start)
         seen: RemoteSegment | None = None
         for segment in islice(takewhile(lambda each: each.base < target, named), SEGMENTS_PER_TURN):
-            if fault := await fault_of(self._around.store, segment):
+            if fault := await fault_of(self._context.store, segment):
                 if self.leader is not None and self.leader.leads:
                     self.leader.found_bad(segment, fault)
                 break

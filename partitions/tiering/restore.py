@@ -28,7 +28,7 @@ from partitions.storage.remote.index import CHUNK_BYTES, RemoteIndex, chunks_of
 from partitions.storage.remote.manifest import HEADS, RemoteManifest, parse_head, read_manifest
 from partitions.storage.remote.segments import RemoteSegment
 from partitions.tiering.checks import ObjectDamaged, check_chunks, checked_index
-from partitions.tiering.surroundings import Surroundings
+from partitions.tiering.job_context import JobContext
 from raftlog.tasks import Call, run
 
 AT_ONCE: Final = 3
@@ -39,19 +39,19 @@ TERM: Final = 0
 copied get this term instead. No leader has it, so they never collide with an upload."""
 
 
-async def waiting_restore(around: Surroundings, folder: str) -> str:
+async def waiting_restore(context: JobContext, folder: str) -> str:
     """Return the name of a topic whose restore still copies from `folder`, a topic's or a
     partition's; "" if there is none. Raises ObjectStoreError.
 
     A restored partition gets its first manifest only when all its copies are done, so a missing
     manifest shows an unfinished restore.
     """
-    if not await Call[bool](around.catch_up):
+    if not await Call[bool](context.catch_up):
         raise ObjectStoreUnavailable(
             "no controller responds, so it is unknown whether a topic that is being restored "
             "still needs this partition's objects"
         )
-    image, (cluster, topic_id, *partition) = around.image(), folder.split("/")
+    image, (cluster, topic_id, *partition) = context.image(), folder.split("/")
     for own_id in sorted(image.remote_topics.keys() & image.topics.keys()):
         name = image.topics[own_id].name
         settings = image.topic_config(name)
@@ -61,7 +61,7 @@ async def waiting_restore(around: Surroundings, folder: str) -> str:
         for number in range(min(count, len(image.topics[own_id].partitions))):
             if partition in ([], [str(number)]):
                 prefix = f"{cluster}/{own_id.hex()}/{number}"
-                keys, _ = await page_of(around.store, prefix, f"{prefix}/{HEADS}")
+                keys, _ = await page_of(context.store, prefix, f"{prefix}/{HEADS}")
                 if not any(map(parse_head, keys)):
                     return name
     return ""

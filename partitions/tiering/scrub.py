@@ -24,8 +24,8 @@ from partitions.tiering.checks import (
     compare_page,
     fault_of,
 )
+from partitions.tiering.job_context import JobContext
 from partitions.tiering.scheduler import Job
-from partitions.tiering.surroundings import Surroundings
 from raftlog.backoff import Backoff
 from raftlog.tasks import Call
 from raftlog.types import TERM_JUMP
@@ -53,7 +53,7 @@ class RemoteScrub:
     def __init__(
         self,
         replica: PartitionReplica,
-        around: Surroundings,
+        context: JobContext,
         leads: Callable[[], bool],
         bad: dict[RemoteSegment, str],
         found_bad: Callable[[RemoteSegment, str], None],
@@ -63,12 +63,12 @@ class RemoteScrub:
         They call `found_bad` with each segment whose object is missing or damaged, and that must
         add the segment to `bad`. They remove it from `bad` when it is intact again.
         """
-        name, queues = f"{replica.topic}-{replica.partition}", around.queues
+        name, queues = f"{replica.topic}-{replica.partition}", context.queues
         self._audits = Job(queues.audits, name, self._audit)
         self._scrubs = Job(queues.scrubs, name, self._scrub)
         self.jobs = self._audits, self._scrubs
         self._replica = replica
-        self._around = around
+        self._context = context
         self._leads = leads
         self._bad = bad
         self._found_bad = found_bad
@@ -86,12 +86,14 @@ class RemoteScrub:
         """The chunk with the wrong checksum in each damaged segment; empty for a damaged index."""
 
     def _after(self, intervals: int) -> int:
-        return self._around.reactor.now_us() + intervals * self._around.queues.limits().interval_us
+        return (
+            self._context.reactor.now_us() + intervals * self._context.queues.limits().interval_us
+        )
 
     def look(self) -> None:
         """Schedule the checks of the objects' sizes and of their checksums, if they are due. Call
         this periodically."""
-        now_us = self._around.reactor.now_us()
+        now_us = self._context.reactor.now_us()
         self._chunks = {each: at for each, at in self._chunks.items() if each in self._bad}
         if not self._bad:
             self._recheck_intervals.reset()
@@ -103,12 +105,12 @@ class RemoteScrub:
                 self._scrubs.want()
 
     def _reads(self) -> bool:
-        return self._leads() and self._around.queues.limits().scrub_bytes_per_second > 0
+        return self._leads() and self._context.queues.limits().scrub_bytes_per_second > 0
 
     async def _audit(self) -> bool:
         """Check that the next remote segments appear with the right sizes in one page of the object
         store's listing. Return whether more are to be checked."""
-        now_us, store = self._around.reactor.now_us(), self._around.store
+        now_us, store = self._context.reactor.now_us(), self._context.store
         if self._leads() and now_us >= self._recheck_us:
             await self._recheck()
         if not self._leads() or now_us < self._audit_us:
@@ -130,7 +132,7 @@ class RemoteScrub:
 
     async def _recheck(self) -> None:
         for segment in sorted(self._bad):
-            if not self._leads() or await fault_of(self._around.store, segment):
+            if not self._leads() or await fault_of(self._context.store, segment):
                 continue
             chunks = self._chunks.get(segment)
             if chunks is None or not await self._damage_in(segment, chunks, self._leads):
@@ -140,7 +142,7 @@ class RemoteScrub:
     async def _scrub(self) -> bool:
         """Read the next remote segment and verify its checksums. Return whether more segments are
         to be read in this round."""
-        named, reactor = self._replica.log.tier.segments, self._around.reactor
+        named, reactor = self._replica.log.tier.segments, self._context.reactor
         if not (named and self._reads()) or reactor.now_us() < self._scrub_us:
             return False
         if not self._ranges:
@@ -169,7 +171,7 @@ class RemoteScrub:
     ) -> str:
         """Return a message if the segment's index or one of its `chunks` is missing or damaged;
         else ""."""
-        queues, store = self._around.queues, self._around.store
+        queues, store = self._context.queues, self._context.store
 
         async def read(key: str, position: int, length: int) -> bytes:
             if is_paced:

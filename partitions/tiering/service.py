@@ -20,11 +20,11 @@ from partitions.storage.remote.manifest import TopicFacts
 from partitions.storage.remote.segments import RemoteList
 from partitions.tiering.claim import UploadStop
 from partitions.tiering.deleted_topics import DeletedTopic
+from partitions.tiering.job_context import JobContext
 from partitions.tiering.leader import TierLeader
 from partitions.tiering.local_copies import LocalCopies
 from partitions.tiering.ownership import ClusterAccess
 from partitions.tiering.scheduler import Job
-from partitions.tiering.surroundings import Surroundings
 from raftlog.boundary import boundary_of
 from raftlog.volumes import usable_bytes
 
@@ -38,10 +38,10 @@ class Tiering:
     state."""
 
     def __init__(
-        self, around: Surroundings, manager: ReplicaManager, cluster: ClusterAccess
+        self, context: JobContext, manager: ReplicaManager, cluster: ClusterAccess
     ) -> None:
-        self.queues = around.queues
-        self.ownership = around.ownership
+        self.queues = context.queues
+        self.ownership = context.ownership
         self.leaders: dict[int, TierLeader] = {}
         """By Raft group. Some may have lost their leadership since the last `look`."""
         self.deleted: dict[bytes, DeletedTopic] = {}
@@ -49,7 +49,7 @@ class Tiering:
         its objects."""
         self._local: dict[int, LocalCopies] = {}
         """The job that applies each tiered replica's local retention, by Raft group."""
-        self._around = around
+        self._context = context
         self._manager = manager
         self._cluster = cluster
         self._looks = 0
@@ -64,7 +64,7 @@ class Tiering:
             self._go_on(self._look_at_all())
 
     def _go_on(self, steps: Iterator[None]) -> None:
-        reactor = self._around.reactor
+        reactor = self._context.reactor
         try:
             count = len([*islice(steps, REPLICAS_PER_PASS)])
         except Exception as error:
@@ -91,7 +91,7 @@ class Tiering:
         for group, local in list(self._local.items()):
             if not self._manager.is_steady(local.replica):
                 self._local.pop(group).job.cancel()
-        image = self._around.image()
+        image = self._context.image()
         self._look_at_deleted(image)
         for topic_id in sorted(image.remote_topics.keys() & image.topics.keys()):
             yield from self._look_at_topic(image, image.topics[topic_id])
@@ -108,13 +108,13 @@ class Tiering:
                 if facts is None:
                     settings = _retention(replica.config) | dict(image.topic_config(topic.name))
                     facts = TopicFacts(topic.name, topic.topic_id, count, settings)
-                boundary_of(self._around.reactor).run(_PLACE, self._look_at, replica, facts)
+                boundary_of(self._context.reactor).run(_PLACE, self._look_at, replica, facts)
                 yield
 
     def _look_at(self, replica: PartitionReplica, facts: TopicFacts) -> None:
         local = self._local.get(replica.group)
         if local is None or local.replica is not replica:
-            local = self._local[replica.group] = LocalCopies(replica, self._manager, self._around)
+            local = self._local[replica.group] = LocalCopies(replica, self._manager, self._context)
         local.leader = self._leader_of(replica, facts) if replica.is_leader else None
         with offline_if_damaged(replica.group_handle):
             self._close_segment(replica)
@@ -131,14 +131,14 @@ class Tiering:
             if leader is not None:
                 leader.look()
             prefix = partition_prefix(self._cluster.cluster_id, replica.topic_id, replica.partition)
-            leader = self.leaders[replica.group] = TierLeader(replica, prefix, facts, self._around)
+            leader = self.leaders[replica.group] = TierLeader(replica, prefix, facts, self._context)
         leader.facts = facts
         return leader
 
     def _close_segment(self, replica: PartitionReplica) -> None:
         """Roll the active segment when it is old, or an idle log would never upload it. On a nearly
         full disk it is rolled at once, so that it can be uploaded and deleted."""
-        config, log, now_ms = replica.config, replica.log, self._around.reactor.wall_ms()
+        config, log, now_ms = replica.config, replica.log, self._context.reactor.wall_ms()
         if not config.remote_storage_enable or config.remote_log_copy_disable:
             return
         if (open_ms := replica.uploads.open_for_ms(now_ms)) < 0:
@@ -160,12 +160,12 @@ class Tiering:
         """Return whether a new segment's files fit on the disk. A failed write would end the
         process."""
         try:
-            return usable_bytes(self._around.fs, PARTITIONS_DIRECTORY) >= ROLL_BYTES
+            return usable_bytes(self._context.fs, PARTITIONS_DIRECTORY) >= ROLL_BYTES
         except OSError:
             return False
 
     def _look_at_deleted(self, image: MetadataImage) -> None:
-        cluster, around = self._cluster, self._around
+        cluster, context = self._cluster, self._context
         gone = image.remote_topics.keys() - image.topics.keys() if cluster.is_controller() else ()
         for topic_id in [each for each in self.deleted if each not in gone]:
             self.deleted.pop(topic_id).job.cancel()
@@ -175,7 +175,7 @@ class Tiering:
                 topic = image.remote_topics[topic_id]
                 prefix = topic_prefix(cluster.cluster_id, topic_id)
                 forget = partial(cluster.forget, topic_id)
-                self.deleted[topic_id] = DeletedTopic(topic, prefix, around, forget)
+                self.deleted[topic_id] = DeletedTopic(topic, prefix, context, forget)
             self.deleted[topic_id].look(all_heard)
 
     def resume(self, topic_id: bytes, partition: int, stop_id: str) -> bool:
@@ -298,7 +298,7 @@ class Tiering:
         elif leader is not None and stop is not None:
             problem = f"it {_stop_of(leader)}"
         pending_bytes, pending_ms = (
-            replica.uploads.pending(self._around.reactor.wall_ms()) if copies else (0, 0)
+            replica.uploads.pending(self._context.reactor.wall_ms()) if copies else (0, 0)
         )
         return PartitionTiers(
             log.local_start_offset,
@@ -325,7 +325,7 @@ class Tiering:
     def led(self, topic_id: bytes) -> list[PartitionReplica]:
         """Return the topic's replicas that lead on this broker; none unless it is or ever was
         tiered."""
-        image = self._around.image()
+        image = self._context.image()
         topic = image.topics.get(topic_id) if topic_id in image.remote_topics else None
         numbers = range(0 if topic is None else len(topic.partitions))
         found = [self._manager.replica(topic_id, number) for number in numbers]

@@ -8,7 +8,7 @@ import pytest
 
 from jepsen import runs, workers
 from jepsen.clients.client import Client, Unsuitable
-from jepsen.faults import doubts
+from jepsen.faults import inconclusive
 from jepsen.histories.files import Recorder
 from jepsen.histories.operation import INVOKE, OK, Op
 from jepsen.links.kinds import KINDS
@@ -32,7 +32,7 @@ def test_a_run_leaves_its_results(tmp_path: Path, monkeypatch: pytest.MonkeyPatc
     shown: list[RunProgress] = []
     directory = runs.new_directory(tmp_path, OPTIONS)
     verdict = runs.make(OPTIONS, directory, shown.append)
-    assert (verdict.valid, verdict.doubts()) == (None, [doubts.NONE_INJECTED])
+    assert (verdict.valid, verdict.doubts()) == (None, [inconclusive.NONE_INJECTED])
     assert verdict.figures.keys() >= {"operations", "availability"}
     assert shown[0].ended[OK]
     results = runs.read_results(directory)

@@ -22,6 +22,6 @@ Start reading at `layout`, then `repository`, `decisions`, `target` and `pruning
     create    writer (the copier), target, cycles (announces and publishes), points, files,
               audit (looks for lost segments), tail (reads the end of a copy back)
     restore   plan (decides what to read), source (reads it), restore (carries it out),
-              accidents, clients, expiry and own_credentials (checks before a restore)
+              clients, expiry, loss_warnings and own_credentials (checks before a restore)
     maintain  pruning, verification
 """

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from partitions.client import Client, ClientError, TopicPartition, results
 from partitions.client.groups import descriptions
-from partitions.copy.backup.accidents import some_of
+from partitions.copy.backup.loss_warnings import some_of
 from partitions.copy.backup.plan import RestorePlan
 from partitions.copy.cluster import copy_states, delay_topics, describing
 from partitions.copy.cluster.groups import positions_of

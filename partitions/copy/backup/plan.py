@@ -13,8 +13,8 @@ from msgspec.structs import replace
 
 from metadata.input.dates import iso
 from partitions.copy.backup import history, layout
-from partitions.copy.backup.accidents import Accidents, offsets_of, some_of
 from partitions.copy.backup.layout import BackupSegment, RecoveryPoint
+from partitions.copy.backup.loss_warnings import Accidents, offsets_of, some_of
 from partitions.copy.backup.packed import PackedList
 from partitions.copy.backup.repository import Repository, cover
 from partitions.copy.backup.source import absent, read_segment

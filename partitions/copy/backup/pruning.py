@@ -27,10 +27,10 @@ from typing import Final, NamedTuple
 
 from metadata.input.dates import iso
 from partitions.copy.backup import history, layout
-from partitions.copy.backup.accidents import some_of
 from partitions.copy.backup.cycles import Outdated
 from partitions.copy.backup.decisions import DecisionLog, Decisions
 from partitions.copy.backup.layout import RecoveryPoint
+from partitions.copy.backup.loss_warnings import some_of
 from partitions.copy.backup.packed import PackedList
 from partitions.copy.backup.repository import ObjectAccessDenied, Repository
 from partitions.copy.model import BackupDamaged, CopyUnavailable, SourcePartition

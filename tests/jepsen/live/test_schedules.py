@@ -13,7 +13,7 @@ import trio.testing
 from jepsen import runs
 from jepsen.checkers.verdict import Verdict
 from jepsen.clients.client import Unsuitable
-from jepsen.faults import doubts
+from jepsen.faults import inconclusive
 from jepsen.faults.network import between
 from jepsen.histories.operation import NEMESIS
 from jepsen.links.kinds import KINDS
@@ -77,7 +77,7 @@ def test_named_faults_all_run_and_change_nothing_of_what_the_seed_draws():
         assert named[: len(drawn)] == drawn
         missing = [name for name in names if name not in {each.fault for each in drawn}]
         assert [each.fault for each in named[len(drawn) :]] == missing
-        assert doubts.UNTESTED not in figures
+        assert inconclusive.UNTESTED not in figures
         extended += bool(missing)
     assert 0 < extended < 40
 
@@ -114,7 +114,7 @@ def test_a_named_fault_that_stops_no_process_is_doubted_whatever_the_others_did(
     system = Immortal(links=BusyLinks())
     _, figures = ran([fault, "partition"], system=system, each_s=each_s)
     assert any(row["had_effect"] for row in figures["effects"])
-    assert figures[doubts.UNTESTED] == [doubts.stopped_nothing(fault)]
+    assert figures[inconclusive.UNTESTED] == [inconclusive.stopped_nothing(fault)]
 
 
 class Electing(MemorySystem):
@@ -133,7 +133,7 @@ def test_a_stated_failover_time_isolates_the_leader_for_three_times_as_long():
     (first, *_), figures = ran(["partition"], limit_s=5, system=system, pace=4)
     assert (first.ended - first.begun) / 1e9 == pytest.approx(30)
     assert system.links.cuts[0] == set(between([LEADER], [1, 3]))
-    assert figures.keys().isdisjoint([doubts.LEADERS, doubts.UNTESTED])
+    assert figures.keys().isdisjoint([inconclusive.LEADERS, inconclusive.UNTESTED])
 
 
 @pytest.mark.parametrize("seed", range(5))
@@ -155,16 +155,16 @@ def test_a_run_without_another_leader_names_each():
     system = Electing(links=BusyLinks())
     system.failover_s = None
     _, figures = ran(["partition:one"], system=system)
-    assert figures[doubts.LEADERS] == doubts.SAME_LEADERS
-    assert "--each" in doubts.SAME_LEADERS
+    assert figures[inconclusive.LEADERS] == inconclusive.SAME_LEADERS
+    assert "--each" in inconclusive.SAME_LEADERS
 
 
 def test_a_failover_time_needs_a_leader():
     system = Electing(links=BusyLinks())
     system.leader = lambda: None
     _, figures = ran(["partition"], system=system)
-    assert figures[doubts.UNTESTED] == [doubts.NO_LEADER]
-    assert figures[doubts.LEADERS] == doubts.UNKNOWN_LEADERS
+    assert figures[inconclusive.UNTESTED] == [inconclusive.NO_LEADER]
+    assert figures[inconclusive.LEADERS] == inconclusive.UNKNOWN_LEADERS
 
 
 @pytest.mark.parametrize("leader", ["2", 0, "127.0.0.1:27017"])
@@ -210,7 +210,7 @@ def test_nodes_that_bypass_the_links_are_noticed(kind):
 
         def is_noticed(*faults):
             run = LiveRun(LivePlan(faults, 1, 1), system, RegisterWorkload(), [].append)
-            return doubts.BYPASSED in run.figures()[doubts.UNTESTED]
+            return inconclusive.BYPASSED in run.figures()[inconclusive.UNTESTED]
 
         start(2, SERVER, links.listens(2)).stdout.readline()
         links.publish(2, port)

@@ -11,8 +11,8 @@ At each partition's leader:
 - `share_partition` decides which records are acquired by whom, and which are done. Its *window* is
   the range of offsets that one group has in flight in one partition.
 - `leader` drives the windows and writes their state, and `reading` reads the log for them.
-- `backoff` computes the pauses between deliveries, and `resting` keeps them while a group has no
-  members. `isolation` finds the record that crashes workers.
+- `backoff` computes the pauses between deliveries, and `idle_partitions` keeps them while a group
+  has no members. `isolation` finds the record that crashes workers.
 - `dead_letters` writes failed records to a dead-letter topic; `dead_letter_batch` encodes them.
 - `traffic` counts records for the metrics, and `bounds` reports which limit blocks a group.
 

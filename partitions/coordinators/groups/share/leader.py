@@ -19,8 +19,8 @@ from functools import partial
 from math import inf
 from typing import NamedTuple
 
+from partitions.coordinators.groups.share.idle_partitions import RestingWindows
 from partitions.coordinators.groups.share.reading import ShareDemand, ShareReader, with_records
-from partitions.coordinators.groups.share.resting import RestingWindows
 from partitions.coordinators.groups.share.share_partition import (
     Acknowledgement,
     Acquired,

@@ -6,7 +6,7 @@ from random import Random
 
 import pytest
 
-from partitions.coordinators.groups.share import resting
+from partitions.coordinators.groups.share import idle_partitions
 from partitions.coordinators.groups.share.backoff import RedeliveryBackoff
 from partitions.coordinators.groups.share.share_partition import (
     Acknowledgement,
@@ -116,8 +116,8 @@ def test_no_record_returns_early_or_never_whatever_leaders_come(seed: int) -> No
 
 
 def test_which_windows_without_members_are_kept(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(resting, "RESTING_MAX", 4)
-    kept, window = resting.RestingWindows(), with_a_pause()
+    monkeypatch.setattr(idle_partitions, "RESTING_MAX", 4)
+    kept, window = idle_partitions.RestingWindows(), with_a_pause()
     keys = [ShareKey("g", bytes(16), number) for number in range(5)]
     for key in keys:
         kept.keep(key, 1, window)

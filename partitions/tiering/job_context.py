@@ -1,5 +1,4 @@
-"""Bundles the parts of a broker that its jobs of tiered storage need, such as the object store and
-the cluster's metadata."""
+"""What the jobs of tiered storage need from their broker."""
 
 from __future__ import annotations
 
@@ -15,9 +14,7 @@ from raftlog.seams import FileSystem, Reactor
 OnDone = Callable[[bool], None]
 
 
-class Surroundings(NamedTuple):
-    """The parts of a broker that all its jobs of tiered storage use."""
-
+class JobContext(NamedTuple):
     reactor: Reactor
     fs: FileSystem
     store: ObjectStore
