@@ -8,18 +8,24 @@ majority.
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
+from functools import cache
 from pathlib import Path
 from random import SystemRandom
 from typing import NamedTuple
 
 from cli.offline import recovery_text as text
-from cli.offline.recovery_object_store import object_reader
 from cli.terminal.output import emit_json
+from metadata.cluster.live_settings import LiveSettings
 from metadata.input import files
 from metadata.quorum.groups import STORE_GROUP
+from metadata.settings.tiering import URL
+from metadata.settings.tiering.url import parse_url
 from partitions import recover
+from partitions.object_stores.backend import ObjectStoreBackend
+from partitions.object_stores.seam import ObjectStoreDenied
+from partitions.object_stores.threads import connector
 from partitions.recover import (
     Bucket,
     ExaminedDirectory,
@@ -28,10 +34,12 @@ from partitions.recover import (
     RecoveryReport,
     ReplicaComparison,
 )
+from partitions.recover.copies import last_image
 from partitions.tools.errors import Invalid, PreconditionFailed
 from raftlog.disk.fs import OsFileSystem
 from raftlog.disk.peer_addresses import read_addresses
 from raftlog.errors import Misconfigured
+from raftlog.seams import FileSystem
 from raftlog.types import METADATA_GROUP, ReplicaId
 
 
@@ -149,7 +157,7 @@ class RecoverySession(NamedTuple):
             compared = [each for each in compared if each.copy not in spared]
             refuse_comparison(compared, others, accept_worse=choice.accept_worse)
         survivors = [other.properties.replica for _, other in others]
-        objects = object_reader(fs, self.part_bytes, me.node, self.settings)
+        objects = _object_reader(fs, self.part_bytes, me.node, self.settings)
         bucket = Bucket(objects, choice.accept_missing_objects)
         plan = self._plan(here, todo, survivors, choice, digits, bucket)
         done = None
@@ -258,3 +266,24 @@ def read_report(path: Path) -> RecoveryReport:
         return recover.decode_report(files.read_text(path, files.REPORT), str(path))
     except Misconfigured as error:
         raise Invalid(f"cannot read {path} as a report: {error}") from error
+
+
+def _object_reader(
+    fs: FileSystem, part_bytes: int, node: int, static: Mapping[str, str]
+) -> Callable[[str, int, int], bytes]:
+    """Return a function that reads a range of an object, given its key, position and length.
+
+    The store's settings come from the metadata and the broker's file. Nothing is read or contacted
+    before the first call.
+    """
+
+    @cache
+    def backend() -> ObjectStoreBackend:
+        image = last_image(fs, part_bytes)
+        live = LiveSettings(static, node, lambda: image)
+        url = live.optional_text(URL)
+        if url is None:
+            raise ObjectStoreDenied(f"{URL} is not set")
+        return connector(parse_url(url), live)()
+
+    return lambda key, position, length: backend().get(key, position, length)

@@ -27,7 +27,7 @@ Judging replicas:
 
 - `reliability` decides whether a leader can rely on a replica, with the help of the brokers'
   `status_notices`.
-- `isr`, `redundancy` (with `expected`) and all leadership transfers use that judgement.
+- `isr`, `redundancy` and all leadership transfers use that judgement.
 - `broken_links` finds running brokers that are not connected to each other.
 
 Disk space and periodic work:

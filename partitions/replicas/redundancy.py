@@ -15,11 +15,11 @@ from typing import Final, NamedTuple
 
 from metadata.cluster.decisions.stops import others_stopping
 from metadata.cluster.image import MetadataImage
+from metadata.cluster.records import OperationKind
 from metadata.quorum.groups import STORE_GROUP
 from metadata.rpc import UNREACHABLE, UNSUPPORTED, OnAnswer, Rpc, RpcAnswer
 from partitions.replicas import broken_links
 from partitions.replicas.broken_links import BrokenLink, among, count_connected
-from partitions.replicas.expected import expected_replicas
 from partitions.replicas.min_insync import reachable_minimum
 from partitions.replicas.reliability import find_flaw, status_flaw
 from raftlog.cbor_schema import Int, Items, tuple_of
@@ -132,10 +132,10 @@ class Redundancy:
 
     def lagging(self) -> list[Lag]:
         """Return the Raft groups led here that have replicas which are not in sync. During a
-        reassignment, `expected_replicas` decides which replicas count."""
+        reassignment, `_expected_replicas` decides which replicas count."""
         image, found = self._image(), []
         for group in self._led():
-            members = expected_replicas(image, group.id, group.node.configuration.voters)
+            members = _expected_replicas(image, group.id, group.node.configuration.voters)
             behind = [each for each in members if not is_in_sync(self._engine, group, each)]
             if behind and (name := _name(image, group.id)):
                 found.append(Lag(*name, tuple(behind)))
@@ -404,3 +404,23 @@ def _name(image: MetadataImage, group: int) -> tuple[str, int] | None:
         return QUORUMS[group], 0
     assigned = image.group(group)
     return None if assigned is None else (assigned[0].name, assigned[1])
+
+
+def _expected_replicas(
+    image: MetadataImage, group: int, voters: Collection[ReplicaId]
+) -> Collection[ReplicaId]:
+    """Return the replicas of a Raft group that have to be in sync for the cluster to be healthy.
+
+    A partition that is being reassigned is as safe as before while its present voters are in sync,
+    so the replicas that are being copied do not count. They do count if they make up for a replica
+    that was lost or deleted.
+    """
+    assigned = image.group(group)
+    if assigned is None:
+        return voters
+    partition = assigned[2]
+    if not partition.former:
+        return partition.replicas
+    wanted = image.wishes.get((OperationKind.REPLICAS, group))
+    needed = len(wanted) if wanted else min(len(partition.former), len(partition.replicas))
+    return voters if len(voters) >= needed else sorted({*voters, *partition.replicas})

@@ -3,7 +3,6 @@
 - `descriptions` lists, describes and deletes groups.
 - `progress` reads their offsets and their lag.
 - `resets` moves and deletes their offsets.
-- `share_partitions` describes a share group's state in one partition.
 - `share_consumer` is a member of a share group.
 
 Share groups use other requests for their offsets than the other kinds do. So the functions for

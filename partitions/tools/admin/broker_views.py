@@ -19,10 +19,11 @@ from partitions.client import (
     Address,
     Client,
     ClientError,
+    Destination,
     FailureStage,
     configs,
-    health,
 )
+from partitions.client.errors import unless_lacking
 from partitions.errors import ErrorCode
 from partitions.health_causes import HealthCause
 from partitions.tools.admin import connecting, quorum, redundancy, store
@@ -147,11 +148,19 @@ async def ask_brokers(
             # The controller fences a broker that is cut off from its peers, like one that is down.
             there = {n: at for n, at in registered.items() if n in gone and at not in found}
             left = None if most is None else max(0, most - len(found))
-            asked = {n: ask(at, health.describe, PROBE_S) for n, at in [*there.items()][:left]}
+            asked = {n: ask(at, _describe_health, PROBE_S) for n, at in [*there.items()][:left]}
             said = await client.gather(asked)
             cut_off = {n: texts for n in said if (texts := _broken_links(n, said[n]))}
             found[address] = replace(view, registered=registered, cut_off=cut_off)
     return found
+
+
+async def _describe_health(
+    client: Client, broker: Destination
+) -> wire.describe_health.DescribeHealthResponse | None:
+    """Return a broker's own health report, or None if it does not support DescribeHealth."""
+    request = wire.describe_health.DescribeHealthRequest()
+    return await unless_lacking(client.request(broker, request))
 
 
 def _broken_links(node: int, answer: object) -> list[str]:
@@ -211,7 +220,7 @@ async def _with_findings(client: Client, address: Address, view: BrokerView) -> 
     """Add the problems that the broker reports about itself. Earlier releases lack DescribeHealth,
     and report some of these problems as settings."""
     try:
-        found = await health.describe(client, address)
+        found = await _describe_health(client, address)
     except ClientError as error:
         _raise_if_silent(error)
         found = None

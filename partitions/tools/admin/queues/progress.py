@@ -8,9 +8,10 @@ from collections.abc import Mapping
 from contextlib import suppress
 from typing import NamedTuple
 
-from partitions.client import Client, ClientError, TopicPartition, results
+from partitions import wire
+from partitions.client import Client, ClientError, LeaderDestination, TopicPartition, results
 from partitions.client.errors import unless_lacking
-from partitions.client.groups import progress, share_partitions
+from partitions.client.groups import progress
 from partitions.client.groups.descriptions import GroupProtocol
 from partitions.client.offsets import EARLIEST, LATEST
 from partitions.client.records import fetch
@@ -89,8 +90,11 @@ async def backlogs(
     """
 
     async def ask(partition: TopicPartition) -> Backlog:
-        said = await unless_lacking(share_partitions.describe(client, group, partition))
-        if said is None:
+        request = wire.describe_share_partition.DescribeSharePartitionRequest(
+            group_id=group, topic=partition.topic, partition=partition.partition
+        )
+        said = await unless_lacking(client.request(LeaderDestination(*partition), request))
+        if said is None:  # The leader or the share coordinator runs too old a release.
             return Backlog(partitions[partition].lag, partitions[partition].passed)
         return Backlog(
             said.open_offsets, said.deleted_offsets, said.limit, said.dead_letter_problem

@@ -26,7 +26,7 @@ def test_faults_and_warnings_arrive(monkeypatch, is_typed):
         with watching(expected="duty test"):
             each.broker.engine.boundary.contain("duty test", KeyError())
     if not is_typed:
-        monkeypatch.setattr(broker_views.health, "describe", lacking)
+        monkeypatch.setattr(broker_views, "_describe_health", lacking)
     view = cluster.run(broker_views.view_of(client, client.routes.bootstrap[0]))
     assert view.warnings == (("a\nb",) if is_typed else ("a", "b"))
     assert view.tiering_problem == "no bucket"
