@@ -19,7 +19,7 @@ Rules:
 Start reading at `definition`, then `table`. The other modules are:
 
 - the definitions, by subject: `brokers`, `consensus`, `delays`, `groups`, `replication`, `schemas`,
-  `security`, `stored_data`, `tiering`, `topics` and `transactions`;
+  `security`, `tiering`, `topics` and `transactions`;
 - Kafka's settings that nothing reads: `ignored` (no effect), `unsupported` (missing features), and
   `rows`, which turns both into definitions;
 - reading a broker's settings: `loading`, `environment`, `addresses`, `errors`, `workers`, and

@@ -10,8 +10,9 @@ from metadata.settings.addresses import (
     parse_voters,
 )
 from metadata.settings.definition import (
+    INT32,
+    INT64,
     Alias,
-    Boolean,
     ConfigDef,
     ConfigType,
     Decimal,
@@ -19,13 +20,16 @@ from metadata.settings.definition import (
     OneOfWords,
     Parsed,
     Pattern,
-    Scope,
+    Values,
     Whole,
+    boolean,
+    int32,
+    int64,
+    password,
+    string,
 )
 from metadata.settings.groups import GROUPS
 from metadata.settings.security import QUOTAS
-from metadata.settings.stored_data import STORED_DATA
-from metadata.settings.topics import INT32, INT64
 from metadata.settings.transactions import TRANSACTIONS
 from metadata.settings.workers import WORKERS_MAX
 from raftlog.addresses import client_url, normal
@@ -79,33 +83,20 @@ def _optional_url(text: str) -> str:
     return client_url(text) if text else text
 
 
-def _store_limit(name: str, default: int, least: int, meaning: str) -> ConfigDef:
-    values = Whole(least, INT64)
-    return ConfigDef(
-        name, ConfigType.LONG, str(default), Scope.BROKER, values, meaning, kafka=False
-    )
-
-
 _QUEUED_BYTES = 256 * 1024 * 1024
 _DIRECTORY = Pattern(r"[^,\x00]{1,4096}", "the path of one directory")
 
 IDENTITY: tuple[ConfigDef, ...] = (
     ConfigDef(
         "node.id",
-        ConfigType.INT,
-        None,
-        Scope.BROKER,
-        Whole(0, INT32),
+        int32(None, low=0),
         "This broker's id, unique in the cluster and never reused for another machine.",
         required=True,
         aliases=(Alias("broker.id", 1),),
     ),
     ConfigDef(
         "log.dirs",
-        ConfigType.STRING,
-        None,
-        Scope.BROKER,
-        _DIRECTORY,
+        string(None, _DIRECTORY),
         "The data directory, prepared by `quorate storage format`. One per broker.",
         required=True,
         aliases=(Alias("log.dir", 1),),
@@ -113,10 +104,11 @@ IDENTITY: tuple[ConfigDef, ...] = (
     ),
     ConfigDef(
         "controller.quorum.voters",
-        ConfigType.LIST,
-        None,
-        Scope.BROKER,
-        Parsed(_initial_voters, "a list of node@host:port or node@host:port:directory"),
+        Values(
+            ConfigType.LIST,
+            None,
+            Parsed(_initial_voters, "a list of node@host:port or node@host:port:directory"),
+        ),
         "The initial voters of the metadata quorum, by their peer listeners. Read when a "
         "directory is formatted; later changes of the quorum are in the metadata log. A broker "
         "that reaches no other also looks for them at these addresses.",
@@ -124,29 +116,20 @@ IDENTITY: tuple[ConfigDef, ...] = (
     ),
     ConfigDef(
         "controller.quorum.bootstrap.servers",
-        ConfigType.LIST,
-        "",
-        Scope.BROKER,
-        Parsed(_bootstrap, "a list of host:port"),
+        Values(ConfigType.LIST, "", Parsed(_bootstrap, "a list of host:port")),
         "Peer listeners of brokers in an existing cluster. A new broker joins it through the first "
         "that responds, and learns the addresses of all others.",
         kafka_note="The brokers' peer listeners. Only used while it reaches no other broker.",
     ),
     ConfigDef(
         "broker.rack",
-        ConfigType.STRING,
-        None,
-        Scope.BROKER,
-        Pattern(r"[^\x00-\x1f]{1,255}", "text of 1 to 255 characters"),
+        string(None, Pattern(r"[^\x00-\x1f]{1,255}", "text of 1 to 255 characters")),
         "The broker's rack or availability zone. Replicas of a partition are spread over racks, "
         "and over machines.",
     ),
     ConfigDef(
         "broker.workers",
-        ConfigType.INT,
-        "1",
-        Scope.BROKER,
-        Whole(1, WORKERS_MAX),
+        int32(1, low=1, high=WORKERS_MAX),
         "Number of brokers to run on this machine. Each uses one core. The first has these "
         "settings; further ones have ids that are 1000, 2000, ... higher, ports that are 1, 2, ... "
         "higher, and the directories `worker-1`, `worker-2`, ... in `log.dirs`. Limits apply to "
@@ -155,10 +138,7 @@ IDENTITY: tuple[ConfigDef, ...] = (
     ),
     ConfigDef(
         "replica.selector.class",
-        ConfigType.STRING,
-        None,
-        Scope.BROKER,
-        OneOfWords(("org.apache.kafka.common.replica.RackAwareReplicaSelector",)),
+        string(None, OneOfWords(("org.apache.kafka.common.replica.RackAwareReplicaSelector",))),
         "If set, consumers read from the replica in their own rack (`client.rack`, "
         "`broker.rack`), up to its high watermark. If not set, they read from the leader. Set it "
         "on all brokers, once all of them run a release that supports it.",
@@ -169,57 +149,50 @@ IDENTITY: tuple[ConfigDef, ...] = (
 LISTENERS: tuple[ConfigDef, ...] = (
     ConfigDef(
         "listeners",
-        ConfigType.LIST,
-        "PLAINTEXT://127.0.0.1:9092",
-        Scope.BROKER,
-        Parsed(parse_endpoints, "a list of NAME://host:port"),
+        Values(
+            ConfigType.LIST,
+            "PLAINTEXT://127.0.0.1:9092",
+            Parsed(parse_endpoints, "a list of NAME://host:port"),
+        ),
         "Addresses to accept clients on. An empty host binds all interfaces; port 0 picks a free "
         "port.",
         kafka_note="Kafka's default binds all interfaces (`PLAINTEXT://:9092`).",
     ),
     ConfigDef(
         "advertised.listeners",
-        ConfigType.LIST,
-        None,
-        Scope.BROKER,
-        Parsed(parse_advertised, "a list of NAME://host:port that clients can connect to"),
+        Values(
+            ConfigType.LIST,
+            None,
+            Parsed(parse_advertised, "a list of NAME://host:port that clients can connect to"),
+        ),
         "Addresses that clients of each listener are given to connect to. Defaults to "
         "`listeners`. Required when a listener binds all interfaces.",
     ),
     ConfigDef(
         "listener.security.protocol.map",
-        ConfigType.STRING,
-        "SASL_SSL:SASL_SSL,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT",
-        Scope.BROKER,
-        Parsed(_map_of_protocols, "a list of NAME:PROTOCOL"),
+        string(
+            "SASL_SSL:SASL_SSL,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT",
+            Parsed(_map_of_protocols, "a list of NAME:PROTOCOL"),
+        ),
         "The security protocol of each listener name. Three names are special: ADMIN:SSL turns on "
         "HTTPS for `admin.listener`, STORE:SSL turns on TLS for `store.listener`, and ETCD:SSL "
         "for `store.etcd.listener`.",
     ),
     ConfigDef(
         "peer.listener",
-        ConfigType.STRING,
-        "127.0.0.1:9093",
-        Scope.BROKER,
-        Parsed(_peer_address, "host:port"),
+        string("127.0.0.1:9093", Parsed(_peer_address, "host:port")),
         "Address to accept other brokers of the cluster on, for Raft and control messages.",
         kafka=False,
     ),
     ConfigDef(
         "peer.advertised.listener",
-        ConfigType.STRING,
-        None,
-        Scope.BROKER,
-        Parsed(_peer_address, "host:port"),
+        string(None, Parsed(_peer_address, "host:port")),
         "Address that other brokers are given to connect to. Defaults to `peer.listener`.",
         kafka=False,
     ),
     ConfigDef(
         "peer.secret",
-        ConfigType.PASSWORD,
-        None,
-        Scope.BROKER,
-        Pattern(r"[!-~]{1,256}", "up to 256 ASCII characters without spaces"),
+        password(Pattern(r"[!-~]{1,256}", "up to 256 ASCII characters without spaces")),
         "Shared secret with which brokers authenticate each other. Set the same long random value "
         "on all brokers, or on none. It does not encrypt the traffic: use "
         "`security.inter.broker.protocol` for that.",
@@ -227,26 +200,23 @@ LISTENERS: tuple[ConfigDef, ...] = (
     ),
     ConfigDef(
         "peer.alternate.secret",
-        ConfigType.PASSWORD,
-        None,
-        Scope.BROKER,
-        Pattern(r"[!-~]{1,256}", "up to 256 ASCII characters without spaces"),
+        password(Pattern(r"[!-~]{1,256}", "up to 256 ASCII characters without spaces")),
         "A second secret that this broker accepts from others, while `peer.secret` is being "
         "changed. It has no effect without `peer.secret`.",
         kafka=False,
     ),
     ConfigDef(
         "security.inter.broker.protocol",
-        ConfigType.STRING,
-        "PLAINTEXT",
-        Scope.BROKER,
-        OneOfWords(
-            ("PLAINTEXT", "SSL"),
-            tuple(
-                [
-                    (word, "brokers authenticate each other with certificates: use SSL")
-                    for word in ("SASL_PLAINTEXT", "SASL_SSL")
-                ]
+        string(
+            "PLAINTEXT",
+            OneOfWords(
+                ("PLAINTEXT", "SSL"),
+                tuple(
+                    [
+                        (word, "brokers authenticate each other with certificates: use SSL")
+                        for word in ("SASL_PLAINTEXT", "SASL_SSL")
+                    ]
+                ),
             ),
         ),
         "With SSL, brokers encrypt the connections between them, and prove their `node.id` with "
@@ -256,10 +226,7 @@ LISTENERS: tuple[ConfigDef, ...] = (
     ),
     ConfigDef(
         "unsafe.open.peers",
-        ConfigType.BOOLEAN,
-        "false",
-        Scope.BROKER,
-        Boolean(),
+        boolean(default=False),
         "Let any program that knows the cluster id join as a broker, without authentication. "
         "Unless this, `security.inter.broker.protocol=SSL` or `peer.secret` is set, "
         "`peer.listener` must be a loopback address.",
@@ -267,10 +234,7 @@ LISTENERS: tuple[ConfigDef, ...] = (
     ),
     ConfigDef(
         "admin.listener",
-        ConfigType.STRING,
-        None,
-        Scope.BROKER,
-        Parsed(_optional_address, "host:port, or empty for none"),
+        string(None, Parsed(_optional_address, "host:port, or empty for none")),
         "Address of the HTTP endpoints: /metrics for Prometheus, /livez and /readyz. They are off "
         "unless this is set, for example to `127.0.0.1:9644`, and open to every client unless the "
         "listener ADMIN requires client certificates.",
@@ -278,10 +242,7 @@ LISTENERS: tuple[ConfigDef, ...] = (
     ),
     ConfigDef(
         "store.listener",
-        ConfigType.STRING,
-        None,
-        Scope.BROKER,
-        Parsed(_optional_address, "host:port, or empty for none"),
+        string(None, Parsed(_optional_address, "host:port, or empty for none")),
         "Address where this broker serves a small key-value store with locks, leases and "
         "watches, for other programs: `quorate meta`, or `quorate.store` in Python. The voters "
         "of the metadata quorum replicate the store, also those without this setting. Its TLS "
@@ -290,10 +251,7 @@ LISTENERS: tuple[ConfigDef, ...] = (
     ),
     ConfigDef(
         "store.etcd.listener",
-        ConfigType.STRING,
-        None,
-        Scope.BROKER,
-        Parsed(_optional_address, "host:port, or empty for none"),
+        string(None, Parsed(_optional_address, "host:port, or empty for none")),
         "Address where this broker serves the key-value store with etcd's API, for etcdctl, "
         "Patroni and other clients of etcd. Its TLS settings have the prefix "
         "`listener.name.etcd.`. If `store.secret` is set, it must be a loopback address or "
@@ -302,10 +260,7 @@ LISTENERS: tuple[ConfigDef, ...] = (
     ),
     ConfigDef(
         "store.etcd.advertised.url",
-        ConfigType.STRING,
-        None,
-        Scope.BROKER,
-        Parsed(_optional_url, "http[s]://host:port, or empty for none"),
+        string(None, Parsed(_optional_url, "http[s]://host:port, or empty for none")),
         "The URL under which etcd's member list shows this broker. Defaults to "
         "`store.etcd.listener`. If that binds all interfaces, the host is the one that other "
         "brokers connect to.",
@@ -314,57 +269,51 @@ LISTENERS: tuple[ConfigDef, ...] = (
     ),
     ConfigDef(
         "store.secret",
-        ConfigType.PASSWORD,
-        None,
-        Scope.BROKER,
-        Pattern(r"[!-~]{1,256}", "up to 256 ASCII characters without spaces"),
+        password(Pattern(r"[!-~]{1,256}", "up to 256 ASCII characters without spaces")),
         "Shared secret that clients of `store.listener` must present. It encrypts nothing. "
         "Don't reuse `peer.secret`: anyone who knows that can join as a broker.",
         kafka=False,
     ),
-    _store_limit(
+    ConfigDef(
         "store.quota.bytes",
-        1024 * 1024 * 1024,
-        1024,
+        int64(1024 * 1024 * 1024, low=1024),
         "Memory for the store's keys, values, history and leases. A full store accepts only reads, "
         "deletes and compactions. Use the same value on all brokers.",
+        kafka=False,
     ),
-    _store_limit(
+    ConfigDef(
         "store.history.revisions",
-        10_000,
-        0,
+        int64(10_000, low=0),
         "Past revisions that the key-value store keeps for reads and watches. It keeps fewer when "
         "it is near `store.quota.bytes`. The value on the store's leader applies.",
+        kafka=False,
     ),
-    _store_limit(
+    ConfigDef(
         "store.max.transaction.keys",
-        1_000_000,
-        1,
+        int64(1_000_000, low=1),
         "Maximum number of keys in the ranges of one transaction of the key-value store. A broker "
         "serves nothing else while it scans them.",
+        kafka=False,
     ),
-    _store_limit(
+    ConfigDef(
         "store.max.watches",
-        1_000_000,
-        1,
+        int64(1_000_000, low=1),
         "Maximum number of watches of the store's clients on this broker. Each takes about a "
         "kilobyte.",
+        kafka=False,
     ),
-    _store_limit(
+    ConfigDef(
         "store.max.pending.bytes",
-        256 * 1024 * 1024,
-        1024,
+        int64(256 * 1024 * 1024, low=1024),
         "Memory for writes over etcd's API that wait for a majority.",
+        kafka=False,
     ),
 )
 
 LIMITS: tuple[ConfigDef, ...] = (
     ConfigDef(
         "socket.request.max.bytes",
-        ConfigType.INT,
-        str(100 * 1024 * 1024),
-        Scope.BROKER,
-        Whole(1024, INT32),
+        int32(100 * 1024 * 1024, low=1024),
         "Maximum size of a request, capped at a sixteenth of the process's memory limit (cgroup "
         "or ulimit). The broker closes a connection that sends a larger one. Requests other than "
         "Produce and quorate's ImportBatches are limited to a tenth of this size, or to 1 MiB if "
@@ -372,10 +321,11 @@ LIMITS: tuple[ConfigDef, ...] = (
     ),
     ConfigDef(
         "queued.max.request.bytes",
-        ConfigType.LONG,
-        str(_QUEUED_BYTES),
-        Scope.BROKER,
-        Parsed(_queued_bytes, f"a whole number up to {INT64}"),
+        Values(
+            ConfigType.LONG,
+            str(_QUEUED_BYTES),
+            Parsed(_queued_bytes, f"a whole number up to {INT64}"),
+        ),
         "Memory for incomplete and unanswered requests of all connections. Above it the broker "
         "stops reading from connections that need more. It is raised to twice "
         "socket.request.max.bytes if it is less, and capped at a sixteenth of the process's memory "
@@ -384,37 +334,25 @@ LIMITS: tuple[ConfigDef, ...] = (
     ),
     ConfigDef(
         "fetch.max.bytes",
-        ConfigType.INT,
-        str(55 * 1024 * 1024),
-        Scope.BROKER,
-        Whole(1024, INT32),
+        int32(55 * 1024 * 1024, low=1024),
         "Maximum size of the batches in one fetch response, whatever the client asks for. The "
         "first batch may exceed it.",
         dynamic=True,
     ),
     ConfigDef(
         "max.request.partition.size.limit",
-        ConfigType.INT,
-        "2000",
-        Scope.BROKER,
-        Whole(1, INT32),
+        int32(2000, low=1),
         "Maximum number of partitions in one response of DescribeTopicPartitions.",
     ),
     ConfigDef(
         "max.incremental.fetch.session.cache.slots",
-        ConfigType.INT,
-        "1000",
-        Scope.BROKER,
-        Whole(0, INT32),
+        int32(1000, low=0),
         "Maximum number of fetch sessions. Consumers without one send all of their partitions with "
         "each request.",
     ),
     ConfigDef(
         "max.connections",
-        ConfigType.INT,
-        "10000",
-        Scope.BROKER,
-        Whole(1, INT32),
+        int32(10_000, low=1),
         "Maximum number of client connections; further ones are closed at once. Never more than "
         "half of the process's file descriptors (`ulimit -Hn`).",
         dynamic=True,
@@ -422,43 +360,35 @@ LIMITS: tuple[ConfigDef, ...] = (
     ),
     ConfigDef(
         "max.connections.per.ip",
-        ConfigType.INT,
-        str(INT32),
-        Scope.BROKER,
-        Whole(1, INT32),
+        int32(INT32, low=1),
         "Maximum number of client connections from one address.",
         dynamic=True,
         kafka_note="At least 1: with 0 no client could connect to change it back.",
     ),
     ConfigDef(
         "max.connection.creation.rate",
-        ConfigType.INT,
-        str(INT32),
-        Scope.BROKER,
-        Whole(1, INT32),
+        int32(INT32, low=1),
         "Client connections accepted per second, over all listeners; further ones wait. To limit "
         "single IP addresses, use `quorate quota`.",
         dynamic=True,
     ),
     ConfigDef(
         "connections.max.idle.ms",
-        ConfigType.LONG,
-        "600000",
-        Scope.BROKER,
-        Lenient(
-            Parsed(_idle_ms, f"a whole number from 1 to {INT64}, or -1"),
-            Whole(-INT64 - 1, INT64),
-            instead="-1",
+        Values(
+            ConfigType.LONG,
+            "600000",
+            Lenient(
+                Parsed(_idle_ms, f"a whole number from 1 to {INT64}, or -1"),
+                Whole(-INT64 - 1, INT64),
+                instead="-1",
+            ),
         ),
         "Idle client connections are closed after this long; 0 or less: never.",
         dynamic=True,
     ),
     ConfigDef(
         "log.record.validation",
-        ConfigType.STRING,
-        "header",
-        Scope.BROKER,
-        OneOfWords(("header", "records")),
+        string("header", OneOfWords(("header", "records"))),
         "How much of a produced batch the broker validates. With `header`, only its header and "
         "CRC: a batch with malformed records is stored, and its consumers fail on it. With "
         "`records`, every record too, which costs CPU time. Records are always validated in "
@@ -468,20 +398,14 @@ LIMITS: tuple[ConfigDef, ...] = (
     ),
     ConfigDef(
         "producer.id.expiration.ms",
-        ConfigType.INT,
-        "86400000",
-        Scope.BROKER,
-        Whole(1, INT32),
+        int32(86_400_000, low=1),
         "The state of an idempotent producer expires when it has written nothing for this long, "
         "by the clock of the partition's leader. Expiry may be late by up to an eighth of this "
         "time, plus twice `log.retention.check.interval.ms`.",
     ),
     ConfigDef(
         "log.dirs.free.bytes.min",
-        ConfigType.LONG,
-        str(256 * 1024 * 1024),
-        Scope.BROKER,
-        Whole(0, INT64),
+        int64(256 * 1024 * 1024, low=0),
         "Disk space of `log.dirs` to keep free, never less than twice `wal.part.bytes`. Below it, "
         "the broker transfers its leaderships, and refuses produce requests to partitions that "
         "only it can lead (KAFKA_STORAGE_ERROR). Below half of it, its follower replicas stop "
@@ -492,10 +416,7 @@ LIMITS: tuple[ConfigDef, ...] = (
     ),
     ConfigDef(
         "log.dirs.sync.ms.max",
-        ConfigType.INT,
-        "1000",
-        Scope.BROKER,
-        Whole(1, INT32),
+        int32(1000, low=1),
         "The time above which a sync of the write-ahead log counts as slow. If the average stays "
         "above it for ten seconds, the broker transfers its leaderships, until syncs have taken "
         "less than half of this time for a minute. If more than half of the brokers are slow, "
@@ -505,19 +426,13 @@ LIMITS: tuple[ConfigDef, ...] = (
     ),
     ConfigDef(
         "num.io.threads",
-        ConfigType.INT,
-        "8",
-        Scope.BROKER,
-        Whole(1, INT32),
+        int32(8, low=1),
         "Number of threads that read data which is not in the page cache. At most 64 are used.",
         dynamic=True,
     ),
     ConfigDef(
         "log.read.buffer.bytes",
-        ConfigType.LONG,
-        str(64 * 1024 * 1024),
-        Scope.BROKER,
-        Whole(1, INT64),
+        int64(64 * 1024 * 1024, low=1),
         "Memory for the data that the threads of `num.io.threads` have read from disk, including "
         "read-ahead. It is freed after ten idle seconds.",
         dynamic=True,
@@ -525,10 +440,7 @@ LIMITS: tuple[ConfigDef, ...] = (
     ),
     ConfigDef(
         "log.read.timeout.ms",
-        ConfigType.INT,
-        "10000",
-        Scope.BROKER,
-        Whole(1, INT32),
+        int32(10_000, low=1),
         "Timeout of a read from disk for a client. After it, the client gets KAFKA_STORAGE_ERROR, "
         "and retries.",
         dynamic=True,
@@ -536,49 +448,32 @@ LIMITS: tuple[ConfigDef, ...] = (
     ),
     ConfigDef(
         "log.cleaner.backoff.ms",
-        ConfigType.LONG,
-        "15000",
-        Scope.BROKER,
-        Lenient(Whole(1, INT64), Whole(0, INT64)),
+        Values(ConfigType.LONG, "15000", Lenient(Whole(1, INT64), Whole(0, INT64))),
         "How long the cleaner waits before it checks the compacted partitions again, after it "
         "found nothing to do. 0 counts as 1.",
         dynamic=True,
     ),
     ConfigDef(
         "log.cleaner.dedupe.buffer.size",
-        ConfigType.LONG,
-        "134217728",
-        Scope.BROKER,
-        Lenient(Whole(1024 * 1024, INT64), Whole(1, INT64)),
+        Values(ConfigType.LONG, "134217728", Lenient(Whole(1024 * 1024, INT64), Whole(1, INT64))),
         "Memory for the keys of all partitions that are compacted at the same time. A key takes "
         "about 200 bytes. A partition with more new keys is compacted in several passes. A value "
         "below 1 MiB counts as 1 MiB.",
         dynamic=True,
     ),
     ConfigDef(
-        "log.cleaner.enable",
-        ConfigType.BOOLEAN,
-        "true",
-        Scope.BROKER,
-        Boolean(),
-        "Whether this broker compacts its replicas.",
+        "log.cleaner.enable", boolean(default=True), "Whether this broker compacts its replicas."
     ),
     ConfigDef(
         "log.cleaner.io.max.bytes.per.second",
-        ConfigType.DOUBLE,
-        "1.7976931348623157E308",
-        Scope.BROKER,
-        Decimal(1, None),
+        Values(ConfigType.DOUBLE, "1.7976931348623157E308", Decimal(1, None)),
         "Bytes per second that all compactions of a broker read and write together. Each gets this "
         "rate divided by `log.cleaner.threads`.",
         dynamic=True,
     ),
     ConfigDef(
         "log.cleaner.threads",
-        ConfigType.INT,
-        "1",
-        Scope.BROKER,
-        Lenient(Whole(1, 64), Whole(1, INT32)),
+        Values(ConfigType.INT, "1", Lenient(Whole(1, 64), Whole(1, INT32))),
         "Number of partitions that are compacted at the same time, each in a process of its own. "
         "A value above 64 counts as 64.",
         dynamic=True,
@@ -586,49 +481,60 @@ LIMITS: tuple[ConfigDef, ...] = (
     ),
     ConfigDef(
         "log.retention.check.interval.ms",
-        ConfigType.LONG,
-        "300000",
-        Scope.BROKER,
-        Whole(1, INT64),
+        int64(300_000, low=1),
         "How often partitions are checked for segments to delete.",
         dynamic=True,
     ),
 )
 
 
+STORED_DATA: tuple[ConfigDef, ...] = (
+    ConfigDef(
+        "log.index.cache.bytes",
+        int64(16 * 1024 * 1024, low=0),
+        "Memory for caching the segments' indexes and lists of aborted transactions, which are "
+        "otherwise read from disk.",
+        dynamic=True,
+        kafka=False,
+    ),
+    ConfigDef(
+        "log.scrub.bytes.per.second",
+        int64(8 * 1024 * 1024, low=0),
+        "The rate at which the scrub reads all replicas in the background, to find damage. 0: off.",
+        dynamic=True,
+        kafka=False,
+    ),
+    ConfigDef(
+        "log.scrub.interval.ms",
+        int64(3_600_000, low=0),
+        "Minimum time between the starts of two passes of the scrub, which reads all replicas to "
+        "find damage.",
+        dynamic=True,
+        kafka=False,
+    ),
+)
+
 TOPICS_LIVES: tuple[ConfigDef, ...] = (
     ConfigDef(
         "auto.create.topics.enable",
-        ConfigType.BOOLEAN,
-        "true",
-        Scope.BROKER,
-        Boolean(),
+        boolean(default=True),
         "Create missing topics when a client asks for them, if the client allows it.",
         dynamic=True,
     ),
     ConfigDef(
         "delete.topic.enable",
-        ConfigType.BOOLEAN,
-        "true",
-        Scope.BROKER,
-        Boolean(),
+        boolean(default=True),
         "Whether clients may delete topics through this broker. Use the same value on all brokers.",
     ),
     ConfigDef(
         "num.partitions",
-        ConfigType.INT,
-        "1",
-        Scope.BROKER,
-        Whole(1, 10_000),
+        int32(1, low=1, high=10_000),
         "Default number of partitions of new topics.",
         dynamic=True,
     ),
     ConfigDef(
         "default.replication.factor",
-        ConfigType.INT,
-        "1",
-        Scope.BROKER,
-        Whole(1, 7),
+        int32(1, low=1, high=7),
         "Default number of replicas of new topics.",
         dynamic=True,
         kafka_note="At most 7, so that the largest topic fits in one metadata entry.",
@@ -638,10 +544,7 @@ TOPICS_LIVES: tuple[ConfigDef, ...] = (
 BALANCE: tuple[ConfigDef, ...] = (
     ConfigDef(
         "auto.leader.rebalance.enable",
-        ConfigType.BOOLEAN,
-        "true",
-        Scope.BROKER,
-        Boolean(),
+        boolean(default=True),
         "Move leaderships back to the preferred replicas (the first of an assignment) after "
         "failures.",
         dynamic=True,
@@ -650,10 +553,7 @@ BALANCE: tuple[ConfigDef, ...] = (
     ),
     ConfigDef(
         "auto.replica.rebalance.enable",
-        ConfigType.BOOLEAN,
-        "false",
-        Scope.BROKER,
-        Boolean(),
+        boolean(default=False),
         "Let the controller move replicas by itself: it gives a new broker its share of the "
         "partitions, replaces lost and damaged replicas, and moves replicas off disks that are "
         "filling. Use the same value on all brokers.",
@@ -662,10 +562,7 @@ BALANCE: tuple[ConfigDef, ...] = (
     ),
     ConfigDef(
         "auto.replica.rebalance.broker.failure.threshold.ms",
-        ConfigType.LONG,
-        "3600000",
-        Scope.BROKER,
-        Whole(-1, INT64),
+        int64(3_600_000, low=-1),
         "With auto.replica.rebalance.enable, the replicas of a broker that has been down for this "
         "long are replaced by new ones on other brokers, and its vote is given to another one. -1: "
         "never. The time starts again when another broker becomes the controller.",
@@ -674,10 +571,7 @@ BALANCE: tuple[ConfigDef, ...] = (
     ),
     ConfigDef(
         "auto.replica.rebalance.disk.percent.max",
-        ConfigType.INT,
-        "80",
-        Scope.BROKER,
-        Whole(20, 100),
+        int32(80, low=20, high=100),
         "With auto.replica.rebalance.enable, replicas move off a disk whose usage exceeds this "
         "percentage, or whose free space is close to log.dirs.free.bytes.min. They go to disks "
         "that stay ten percentage points below this limit.",
@@ -686,10 +580,7 @@ BALANCE: tuple[ConfigDef, ...] = (
     ),
     ConfigDef(
         "auto.replica.rebalance.missing.brokers.max",
-        ConfigType.INT,
-        "1",
-        Scope.BROKER,
-        Whole(0, 255),
+        int32(1, low=0, high=255),
         "While more than this many registered brokers are down, the controller does not begin to "
         "move replicas off disks that are filling.",
         dynamic=True,
@@ -697,10 +588,7 @@ BALANCE: tuple[ConfigDef, ...] = (
     ),
     ConfigDef(
         "auto.replica.refill.enable",
-        ConfigType.BOOLEAN,
-        "false",
-        Scope.BROKER,
-        Boolean(),
+        boolean(default=False),
         "When a broker returns with a new directory, copy its partitions back to it, as `quorate "
         "broker re-replicate` does. Use the same value on all brokers. The container image sets "
         "it.",
@@ -709,10 +597,7 @@ BALANCE: tuple[ConfigDef, ...] = (
     ),
     ConfigDef(
         "leader.imbalance.check.interval.seconds",
-        ConfigType.LONG,
-        "300",
-        Scope.BROKER,
-        Lenient(Whole(1, INT32), Whole(1, INT64)),
+        Values(ConfigType.LONG, "300", Lenient(Whole(1, INT32), Whole(1, INT64))),
         "How often, in seconds, a broker checks for leaderships to return to their preferred "
         "replicas. A broker that has started or reconnected gets its leaderships back after 35 "
         "seconds, when DNS caches have its new address, and one that has stopped draining at once.",
@@ -723,10 +608,7 @@ BALANCE: tuple[ConfigDef, ...] = (
 LIVENESS: tuple[ConfigDef, ...] = (
     ConfigDef(
         "broker.drain.enable",
-        ConfigType.BOOLEAN,
-        "false",
-        Scope.BROKER,
-        Boolean(),
+        boolean(default=False),
         "Drain the broker: its leaderships move to other replicas that can lead, and new "
         "partitions are placed on other brokers while there are enough. `quorate broker drain` "
         "sets it for one broker, `--undo` unsets it.",
@@ -736,18 +618,12 @@ LIVENESS: tuple[ConfigDef, ...] = (
     ),
     ConfigDef(
         "broker.heartbeat.interval.ms",
-        ConfigType.INT,
-        "2000",
-        Scope.BROKER,
-        Whole(1, INT32),
+        int32(2000, low=1),
         "How often a broker sends a heartbeat to the controller.",
     ),
     ConfigDef(
         "broker.session.timeout.ms",
-        ConfigType.INT,
-        "9000",
-        Scope.BROKER,
-        Whole(1, INT32),
+        int32(9000, low=1),
         "The controller fences a broker that has sent no heartbeat for this long.",
     ),
 )

@@ -2,36 +2,26 @@
 
 from __future__ import annotations
 
-from metadata.settings.definition import Boolean, ConfigDef, ConfigType, Scope, Whole
-from metadata.settings.topics import INT32, INT64
+from metadata.settings.definition import ConfigDef, boolean, int32, int64
 
 _MIB = 1024 * 1024
 
 CONSENSUS: tuple[ConfigDef, ...] = (
     ConfigDef(
         "raft.heartbeat.interval.ms",
-        ConfigType.INT,
-        "100",
-        Scope.BROKER,
-        Whole(1, 60_000),
+        int32(100, low=1, high=60_000),
         "Interval of leaders' heartbeats; one message per peer covers all idle groups.",
         kafka=False,
     ),
     ConfigDef(
         "raft.election.timeout.min.ms",
-        ConfigType.INT,
-        "600",
-        Scope.BROKER,
-        Whole(2, 600_000),
+        int32(600, low=2, high=600_000),
         "A follower that heard from its leader within this time votes for no other candidate.",
         kafka=False,
     ),
     ConfigDef(
         "raft.election.timeout.max.ms",
-        ConfigType.INT,
-        "1200",
-        Scope.BROKER,
-        Whole(2, 600_000),
+        int32(1200, low=2, high=600_000),
         "A follower that hears nothing from its leader starts an election after a random time "
         "between `raft.election.timeout.min.ms` and this. A leader that hears from no quorum for "
         "this long steps down. The effective value is at least 10% above the minimum. A broker "
@@ -41,55 +31,37 @@ CONSENSUS: tuple[ConfigDef, ...] = (
     ),
     ConfigDef(
         "raft.max.inflight.messages",
-        ConfigType.INT,
-        "64",
-        Scope.BROKER,
-        Whole(1, 65_536),
+        int32(64, low=1, high=65_536),
         "Maximum unacknowledged appends per follower and group.",
         kafka=False,
     ),
     ConfigDef(
         "raft.max.inflight.bytes",
-        ConfigType.LONG,
-        str(8 * _MIB),
-        Scope.BROKER,
-        Whole(1, INT64),
+        int64(8 * _MIB, low=1),
         "Maximum unacknowledged payload per follower and group; one append is always allowed.",
         kafka=False,
     ),
     ConfigDef(
         "raft.max.append.bytes",
-        ConfigType.INT,
-        str(_MIB),
-        Scope.BROKER,
-        Whole(1, INT32),
+        int32(_MIB, low=1),
         "Maximum payload of one append; one entry is always allowed.",
         kafka=False,
     ),
     ConfigDef(
         "raft.max.uncommitted.bytes",
-        ConfigType.LONG,
-        str(64 * _MIB),
-        Scope.BROKER,
-        Whole(1, INT64),
+        int64(64 * _MIB, low=1),
         "Maximum uncommitted payload of a group's leader; above it, producers have to wait.",
         kafka=False,
     ),
     ConfigDef(
         "wal.part.bytes",
-        ConfigType.LONG,
-        str(64 * _MIB),
-        Scope.BROKER,
-        Whole(_MIB, 4096 * _MIB),
+        int64(64 * _MIB, low=_MIB, high=4096 * _MIB),
         "Size of one segment of the write-ahead log, a preallocated file.",
         kafka=False,
     ),
     ConfigDef(
         "wal.max.bytes",
-        ConfigType.LONG,
-        str(1024 * _MIB),
-        Scope.BROKER,
-        Whole(0, INT64),
+        int64(1024 * _MIB, low=0),
         "Maximum total size of the write-ahead log's files, never less than four times "
         "`wal.part.bytes`. Producers and the leaders on other brokers are slowed down as it comes "
         "near. Only writes that are already under way can exceed it.",
@@ -97,10 +69,7 @@ CONSENSUS: tuple[ConfigDef, ...] = (
     ),
     ConfigDef(
         "wal.reference.min.bytes",
-        ConfigType.LONG,
-        str(128 * 1024),
-        Scope.BROKER,
-        Whole(0, INT64),
+        int64(128 * 1024, low=0),
         "Batches of a partition that arrive together and have at least this size bypass the "
         "write-ahead log: they are written only to their segment, which costs one more sync. The "
         "threshold rises if many partitions have such batches. With 0, all batches go through the "
@@ -109,10 +78,7 @@ CONSENSUS: tuple[ConfigDef, ...] = (
     ),
     ConfigDef(
         "metadata.log.max.record.bytes.between.snapshots",
-        ConfigType.LONG,
-        str(20 * _MIB),
-        Scope.BROKER,
-        Whole(1, INT64),
+        int64(20 * _MIB, low=1),
         "Bytes of metadata entries after which a snapshot replaces the log. Five thousand entries "
         "trigger one too. After a snapshot of 16 MiB or more, the log must also grow by about half "
         "of the snapshot's size. While a snapshot of any size is sent to a broker, it must grow by "
@@ -120,10 +86,7 @@ CONSENSUS: tuple[ConfigDef, ...] = (
     ),
     ConfigDef(
         "unsafe.no.fsync",
-        ConfigType.BOOLEAN,
-        "false",
-        Scope.BROKER,
-        Boolean(),
+        boolean(default=False),
         "Do not wait for the disk. A power loss or a crash of the machine then loses "
         "acknowledged writes and can let two leaders win one term. For throwaway clusters.",
         kafka=False,

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import KW_ONLY, dataclass
 from enum import Enum, IntEnum
 from functools import cached_property
 from typing import NamedTuple, Protocol
@@ -26,6 +26,8 @@ ConfigValue = (
 )
 """A parsed value; None for an optional setting that is not set."""
 
+INT32 = 2**31 - 1
+INT64 = 2**63 - 1
 VALUE_CHARACTERS_MAX = 32_768
 STORED_BYTES_MAX = 32_767
 """A new dynamic value has at most this many bytes, as in Kafka: DescribeConfigs cannot return a
@@ -245,6 +247,35 @@ class Parsed:
         return self.parser(text)
 
 
+class Values(NamedTuple):
+    """What a setting can be set to. The functions below cover the common types."""
+
+    type: ConfigType
+    default: str | None
+    """None means unset, as for all `required` settings."""
+    rule: SettingParser
+
+
+def int32(default: int | None, *, low: int, high: int = INT32) -> Values:
+    return Values(ConfigType.INT, None if default is None else str(default), Whole(low, high))
+
+
+def int64(default: int, *, low: int, high: int = INT64) -> Values:
+    return Values(ConfigType.LONG, str(default), Whole(low, high))
+
+
+def boolean(*, default: bool) -> Values:
+    return Values(ConfigType.BOOLEAN, str(default).lower(), Boolean())
+
+
+def string(default: str | None, rule: SettingParser) -> Values:
+    return Values(ConfigType.STRING, default, rule)
+
+
+def password(rule: SettingParser) -> Values:
+    return Values(ConfigType.PASSWORD, None, rule)
+
+
 class Alias(NamedTuple):
     """Another name for a broker's setting; a value under it is multiplied by `factor`."""
 
@@ -259,12 +290,10 @@ class ConfigDef:
     name: str
     """This is the topic-level name if topics have the setting, and otherwise the broker's or
     group's."""
-    type: ConfigType
-    default: str | None
-    """The default is given as text. None means unset, as for all `required` settings."""
-    scope: Scope
-    rule: SettingParser
+    values: Values
     documentation: str
+    _: KW_ONLY
+    scope: Scope = Scope.BROKER
     dynamic: bool = False
     """True if the setting can change while brokers run, as every topic's setting can."""
     required: bool = False
@@ -297,6 +326,18 @@ class ConfigDef:
     DescribeConfigs then does not list it among the topic's overrides, which other tools copy and
     compare. A request that replaces all overrides keeps it.
     """
+
+    @property
+    def type(self) -> ConfigType:
+        return self.values.type
+
+    @property
+    def default(self) -> str | None:
+        return self.values.default
+
+    @property
+    def rule(self) -> SettingParser:
+        return self.values.rule
 
     @property
     def broker_name(self) -> str:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from metadata.settings.definition import ConfigDef, ConfigType, Pattern, Scope, Whole
+from metadata.settings.definition import ConfigDef, Pattern, Scope, int64, string
 
 DELAY_TARGET: Final = "delay.target.topic"
 DELAY_TARGET_ID: Final = "delay.target.id"
@@ -15,33 +15,27 @@ _YEAR_MS: Final = 366 * 24 * 3_600_000
 DELAYS: Final[tuple[ConfigDef, ...]] = (
     ConfigDef(
         DELAY_DEFAULT,
-        ConfigType.LONG,
-        "0",
-        Scope.TOPIC,
-        Whole(0, 10 * _YEAR_MS),
+        int64(0, low=0, high=10 * _YEAR_MS),
         "How long a record waits in a delay topic if it has neither a `deliver-at` nor a "
         "`deliver-after` header. A change does not apply to records that were written before.",
+        scope=Scope.TOPIC,
         dynamic=True,
         kafka=False,
     ),
     ConfigDef(
         DELAY_MAX,
-        ConfigType.LONG,
-        str(_YEAR_MS),
-        Scope.TOPIC,
-        Whole(0, 10 * _YEAR_MS),
+        int64(_YEAR_MS, low=0, high=10 * _YEAR_MS),
         "The longest delay in a delay topic. A record that asks for more is refused.",
+        scope=Scope.TOPIC,
         dynamic=True,
         kafka=False,
     ),
     ConfigDef(
         DELAY_TARGET_ID,
-        ConfigType.STRING,
-        "",
-        Scope.TOPIC,
-        Pattern(r"([0-9a-f]{32})?", "a topic's id in hexadecimal"),
+        string("", Pattern(r"([0-9a-f]{32})?", "a topic's id in hexadecimal")),
         "The id of a delay topic's target. The controller sets it whenever `delay.target.topic` "
         "is set, so another topic that gets the same name later receives nothing.",
+        scope=Scope.TOPIC,
         dynamic=True,
         kafka=False,
         copied=False,
@@ -49,14 +43,12 @@ DELAYS: Final[tuple[ConfigDef, ...]] = (
     ),
     ConfigDef(
         DELAY_TARGET,
-        ConfigType.STRING,
-        "",
-        Scope.TOPIC,
-        Pattern(r"[a-zA-Z0-9._-]{0,249}", "a topic's name"),
+        string("", Pattern(r"[a-zA-Z0-9._-]{0,249}", "a topic's name")),
         "Makes this topic a delay topic: brokers append each of its records to the named topic "
         "when the record is due. Setting it needs READ on this topic and WRITE on the target. "
         "Only an empty topic that is neither compacted nor tiered can become a delay topic. The "
         "target can be changed, but not removed.",
+        scope=Scope.TOPIC,
         dynamic=True,
         kafka=False,
     ),

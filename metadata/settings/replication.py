@@ -4,10 +4,17 @@ from __future__ import annotations
 
 import re
 
-from metadata.settings.definition import ConfigDef, ConfigType, Parsed, Scope, Whole
+from metadata.settings.definition import (
+    INT64,
+    ConfigDef,
+    ConfigType,
+    Parsed,
+    Scope,
+    Values,
+    int32,
+    int64,
+)
 
-INT32 = 2**31 - 1
-INT64 = 2**63 - 1
 _REPLICAS = re.compile(r"([0-9]{1,10}:[0-9]{1,10})(,[0-9]{1,10}:[0-9]{1,10})*")
 
 
@@ -28,10 +35,7 @@ _NOTE = (
 REPLICATION: tuple[ConfigDef, ...] = (
     ConfigDef(
         "follower.catch.up.partitions.max",
-        ConfigType.INT,
-        "10",
-        Scope.BROKER,
-        Whole(1, INT32),
+        int32(10, low=1),
         "Number of partitions that are replicated to this broker at the same time when it gets new "
         "replicas. The others wait.",
         dynamic=True,
@@ -39,10 +43,7 @@ REPLICATION: tuple[ConfigDef, ...] = (
     ),
     ConfigDef(
         "follower.replication.throttled.rate",
-        ConfigType.LONG,
-        str(INT64),
-        Scope.BROKER,
-        Whole(1, INT64),
+        int64(INT64, low=1),
         "Bytes per second that this broker receives for new replicas, all together. Replicas that "
         "are complete are never throttled. It has to be more than what is written to the "
         "partitions meanwhile, or the replicas never catch up.",
@@ -51,42 +52,32 @@ REPLICATION: tuple[ConfigDef, ...] = (
     ),
     ConfigDef(
         "follower.replication.throttled.replicas",
-        ConfigType.LIST,
-        "",
-        Scope.TOPIC,
-        _LIST,
+        Values(ConfigType.LIST, "", _LIST),
         "New replicas that `follower.replication.throttled.rate` applies to. Empty or `*`: all.",
+        scope=Scope.TOPIC,
         dynamic=True,
         kafka_note=_NOTE,
         side_effects=True,
     ),
     ConfigDef(
         "leader.replication.throttled.rate",
-        ConfigType.LONG,
-        str(INT64),
-        Scope.BROKER,
-        Whole(1, INT64),
+        int64(INT64, low=1),
         "Bytes per second that this broker sends to new replicas on other brokers, all together.",
         dynamic=True,
         side_effects=True,
     ),
     ConfigDef(
         "leader.replication.throttled.replicas",
-        ConfigType.LIST,
-        "",
-        Scope.TOPIC,
-        _LIST,
+        Values(ConfigType.LIST, "", _LIST),
         "Leaders that `leader.replication.throttled.rate` applies to. Empty or `*`: all.",
+        scope=Scope.TOPIC,
         dynamic=True,
         kafka_note=_NOTE,
         side_effects=True,
     ),
     ConfigDef(
         "replica.lag.time.max.ms",
-        ConfigType.LONG,
-        "30000",
-        Scope.BROKER,
-        Whole(0, INT64),
+        int64(30_000, low=0),
         "A follower that lacks records which were committed this long ago leaves the ISR, until "
         "it has caught up. A write also waits at most this long for the replicas that "
         "`min.insync.replicas` requires.",

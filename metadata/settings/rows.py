@@ -15,6 +15,7 @@ from metadata.settings.definition import (
     Pattern,
     Scope,
     SettingParser,
+    Values,
     Whole,
 )
 
@@ -94,11 +95,9 @@ def harmless(row: UnreadSetting, missing: str) -> ConfigDef:
 def _definition(row: UnreadSetting, rule: SettingParser, documentation: str) -> ConfigDef:
     return ConfigDef(
         row.name,
-        row.type,
-        row.default,
-        Scope.BOTH if row.broker else row.scope,
-        rule,
+        Values(row.type, row.default, rule),
         documentation,
+        scope=Scope.BOTH if row.broker else row.scope,
         dynamic=row.dynamic or row.broker is not None or row.scope is Scope.TOPIC,
         synonym=row.broker,
         effect=False,

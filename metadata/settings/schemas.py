@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from metadata.settings.definition import Boolean, ConfigDef, ConfigType, OneOfWords, Pattern, Scope
+from metadata.settings.definition import ConfigDef, OneOfWords, Pattern, Scope, boolean, string
 
 _CLASSES: Final = "io.confluent.kafka.serializers.subject."
 TOPIC_NAME: Final = f"{_CLASSES}TopicNameStrategy"
@@ -16,24 +16,20 @@ def _of_field(field: str) -> tuple[ConfigDef, ConfigDef]:
     return (
         ConfigDef(
             f"confluent.{field}.schema.validation",
-            ConfigType.BOOLEAN,
-            "false",
-            Scope.TOPIC,
-            Boolean(),
+            boolean(default=False),
             f"Refuse records whose {field} does not name a schema that its subject has in the "
             f"schema registry. A null {field} passes. After an upgrade, the setting is refused "
             "until `quorate cluster upgrade`.",
+            scope=Scope.TOPIC,
             dynamic=True,
             kafka=False,
         ),
         ConfigDef(
             f"confluent.{field}.subject.name.strategy",
-            ConfigType.STRING,
-            TOPIC_NAME,
-            Scope.TOPIC,
-            OneOfWords((TOPIC_NAME, RECORD_NAME, TOPIC_RECORD_NAME)),
+            string(TOPIC_NAME, OneOfWords((TOPIC_NAME, RECORD_NAME, TOPIC_RECORD_NAME))),
             f"Which subject must have the schema of a {field}: `TOPIC-{field}`, the full name of "
             "the schema's record, or `TOPIC-` and that name.",
+            scope=Scope.TOPIC,
             dynamic=True,
             kafka=False,
         ),
@@ -45,10 +41,7 @@ SCHEMAS: Final[tuple[ConfigDef, ...]] = (
     *_of_field("value"),
     ConfigDef(
         "schema.registry.topic",
-        ConfigType.STRING,
-        "_schemas",
-        Scope.BROKER,
-        Pattern(r"[a-zA-Z0-9._-]{1,249}", "a topic's name"),
+        string("_schemas", Pattern(r"[a-zA-Z0-9._-]{1,249}", "a topic's name")),
         "The topic of the schema registry, in which brokers look up the schemas that records name. "
         "It cannot be deleted while its `cleanup.policy` is `compact`.",
         kafka=False,

@@ -3,43 +3,37 @@
 from __future__ import annotations
 
 from metadata.settings.definition import (
+    INT32,
     ConfigDef,
     ConfigType,
     Lenient,
     OneOfWords,
-    Scope,
+    Values,
     Whole,
+    int32,
+    int64,
+    string,
 )
 from metadata.settings.groups.overrides import overrides
 from metadata.settings.groups.timeouts import timeouts
-from metadata.settings.topics import INT32, INT64
 
 CONSUMER_GROUPS: tuple[ConfigDef, ...] = (
     ConfigDef(
         "offsets.topic.num.partitions",
-        ConfigType.INT,
-        "50",
-        Scope.BROKER,
-        Whole(1, 10_000),
+        int32(50, low=1, high=10_000),
         "Partitions of `__consumer_offsets`, over which consumer groups are spread. Only read "
         "when the topic is created, which is when the first group is used.",
     ),
     ConfigDef(
         "offsets.topic.replication.factor",
-        ConfigType.SHORT,
-        "3",
-        Scope.BROKER,
-        Whole(1, 7),
+        Values(ConfigType.SHORT, "3", Whole(1, 7)),
         "Replicas of `__consumer_offsets`. The topic cannot be created, and no group used, "
         "before the cluster has this many brokers, of which a majority is live.",
         kafka_note="At most 7, as for any topic.",
     ),
     ConfigDef(
         "offsets.topic.segment.bytes",
-        ConfigType.INT,
-        "4194304",
-        Scope.BROKER,
-        Whole(1, INT32),
+        int32(4_194_304, low=1),
         "Segment size of `__consumer_offsets`. A new coordinator reads the newest segment of a "
         "partition before it serves clients, and only older ones are compacted. Only read when the "
         "topic is created.",
@@ -47,64 +41,41 @@ CONSUMER_GROUPS: tuple[ConfigDef, ...] = (
     ),
     ConfigDef(
         "offsets.retention.minutes",
-        ConfigType.INT,
-        "10080",
-        Scope.BROKER,
-        Whole(1, INT32),
+        int32(10_080, low=1),
         "How many minutes committed offsets are kept after the last member has left the group. "
         "The time counts from the commit instead if the group never had members, or if its "
         "members no longer subscribe to the topic.",
     ),
     ConfigDef(
         "offsets.retention.check.interval.ms",
-        ConfigType.LONG,
-        "600000",
-        Scope.BROKER,
-        Whole(1, INT64),
+        int64(600_000, low=1),
         "How often coordinators check for expired offsets.",
     ),
     ConfigDef(
         "offset.metadata.max.bytes",
-        ConfigType.INT,
-        "4096",
-        Scope.BROKER,
-        Whole(0, INT32),
+        int32(4096, low=0),
         "Maximum length of the metadata that a client may attach to a committed offset. Despite "
         "the name, it counts UTF-16 characters, as Java does.",
         kafka_note="Never more than 32,767 bytes, like any string of Kafka's protocol.",
     ),
     ConfigDef(
         "group.initial.rebalance.delay.ms",
-        ConfigType.INT,
-        "3000",
-        Scope.BROKER,
-        Lenient(Whole(0, INT32), Whole(-INT32 - 1, INT32)),
+        Values(ConfigType.INT, "3000", Lenient(Whole(0, INT32), Whole(-INT32 - 1, INT32))),
         "How long the first rebalance of an empty classic group waits for more members; 0 or less: "
         "not at all.",
     ),
     ConfigDef(
         "group.min.session.timeout.ms",
-        ConfigType.INT,
-        "6000",
-        Scope.BROKER,
-        Lenient(Whole(1, INT32), Whole(-INT32 - 1, INT32)),
+        Values(ConfigType.INT, "6000", Lenient(Whole(1, INT32), Whole(-INT32 - 1, INT32))),
         "The minimum session timeout of members of classic groups. A value below 1 counts as 1.",
     ),
     ConfigDef(
         "group.max.session.timeout.ms",
-        ConfigType.INT,
-        "1800000",
-        Scope.BROKER,
-        Whole(1, INT32),
+        int32(1_800_000, low=1),
         "The maximum session timeout of members of classic groups.",
     ),
     ConfigDef(
-        "group.max.size",
-        ConfigType.INT,
-        str(INT32),
-        Scope.BROKER,
-        Whole(1, INT32),
-        "Maximum number of members of one classic group.",
+        "group.max.size", int32(INT32, low=1), "Maximum number of members of one classic group."
     ),
     *timeouts(
         "consumer",
@@ -112,28 +83,23 @@ CONSUMER_GROUPS: tuple[ConfigDef, ...] = (
     ),
     ConfigDef(
         "group.consumer.max.size",
-        ConfigType.INT,
-        str(INT32),
-        Scope.BROKER,
-        Whole(1, INT32),
+        int32(INT32, low=1),
         "Maximum number of members of one consumer group.",
     ),
     ConfigDef(
         "group.consumer.assignors",
-        ConfigType.LIST,
-        "uniform,range",
-        Scope.BROKER,
-        OneOfWords(("uniform,range", "range,uniform", "uniform", "range")),
+        Values(
+            ConfigType.LIST,
+            "uniform,range",
+            OneOfWords(("uniform,range", "range,uniform", "uniform", "range")),
+        ),
         "The assignors that may divide the partitions among the members of a consumer group. "
         "Members choose one, and the first one is the default.",
         kafka_note="Custom assignors cannot be loaded.",
     ),
     ConfigDef(
         "group.consumer.migration.policy",
-        ConfigType.STRING,
-        "bidirectional",
-        Scope.BROKER,
-        OneOfWords(("bidirectional", "upgrade", "downgrade", "disabled")),
+        string("bidirectional", OneOfWords(("bidirectional", "upgrade", "downgrade", "disabled"))),
         "Whether a group with members may change its protocol. `upgrade` lets a classic group "
         "switch when the first member with the consumer protocol joins, `downgrade` lets it "
         "switch back when the last such member leaves, and `bidirectional` allows both.",

@@ -6,8 +6,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
-from metadata.settings.definition import ConfigDef, Scope, Whole
-from metadata.settings.topics import INT32
+from metadata.settings.definition import INT32, ConfigDef, Scope, Whole
 
 PREFIX = "group."
 
@@ -19,11 +18,12 @@ def overrides(brokers: Iterable[ConfigDef], *names: str) -> Iterator[ConfigDef]:
     for name in names:
         kind, _, rest = name.partition(".")
         least, most = (known[f"{PREFIX}{kind}.{limit}.{rest}"] for limit in ("min", "max"))
+        overridden = known[PREFIX + name]
         yield replace(
-            known[PREFIX + name],
+            overridden,
             name=name,
             scope=Scope.GROUP,
-            rule=Whole(_low(least), INT32),
+            values=overridden.values._replace(rule=Whole(_low(least), INT32)),
             documentation=f"Like the broker's setting, from `{least.name}` to `{most.name}`.",
             synonym=PREFIX + name,
             bounds=(least.name, most.name),

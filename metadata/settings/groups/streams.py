@@ -4,10 +4,9 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from metadata.settings.definition import ConfigDef, ConfigType, Scope, Whole
+from metadata.settings.definition import INT32, ConfigDef, Scope, int32
 from metadata.settings.groups.overrides import PREFIX, overrides
 from metadata.settings.groups.timeouts import timeouts
-from metadata.settings.topics import INT32
 
 STREAMS_GROUPS: tuple[ConfigDef, ...] = (
     *timeouts(
@@ -17,37 +16,25 @@ STREAMS_GROUPS: tuple[ConfigDef, ...] = (
     ),
     ConfigDef(
         "group.streams.num.standby.replicas",
-        ConfigType.INT,
-        "0",
-        Scope.BROKER,
-        Whole(0, INT32),
+        int32(0, low=0),
         "Number of standby copies of each task's state, kept by other instances of the "
         "application. If an instance fails, one with a copy takes over without reading the whole "
         "changelog.",
     ),
     ConfigDef(
         "group.streams.max.standby.replicas",
-        ConfigType.INT,
-        "2",
-        Scope.BROKER,
-        Whole(0, INT32),
+        int32(2, low=0),
         "The largest value of `group.streams.num.standby.replicas`, and of a group's override of "
         "it.",
     ),
     ConfigDef(
         "group.streams.initial.rebalance.delay.ms",
-        ConfigType.INT,
-        "3000",
-        Scope.BROKER,
-        Whole(0, INT32),
+        int32(3000, low=0),
         "How long an empty streams group waits for more members before it assigns tasks.",
     ),
     ConfigDef(
         "group.streams.max.size",
-        ConfigType.INT,
-        str(INT32),
-        Scope.BROKER,
-        Whole(1, INT32),
+        int32(INT32, low=1),
         "Maximum number of members of one streams group: each thread of an application is one.",
     ),
 )

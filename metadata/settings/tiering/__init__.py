@@ -14,7 +14,6 @@ from __future__ import annotations
 from metadata.settings.tiering.definitions import (
     AS_RETENTION,
     ENABLE,
-    INT64,
     MOVED_FROM,
     READS_MAX,
     REMOTE_STATE,
@@ -33,7 +32,6 @@ from metadata.settings.tiering.definitions import (
 __all__ = [
     "AS_RETENTION",
     "ENABLE",
-    "INT64",
     "MOVED_FROM",
     "READS_MAX",
     "REMOTE_STATE",

@@ -6,17 +6,19 @@ import re
 from functools import lru_cache
 
 from metadata.settings.definition import (
-    Boolean,
+    INT64,
     ConfigDef,
-    ConfigType,
     Parsed,
     Pattern,
     Scope,
-    Whole,
+    boolean,
+    int32,
+    int64,
+    password,
+    string,
 )
 from metadata.settings.tiering.url import plain_endpoint, plain_url
 
-INT64 = 2**63 - 1
 AS_RETENTION = -2
 UPLOADS_MAX, READS_MAX = 16, 64
 """A broker runs at most this many uploads to, and reads from, the object store at the same time."""
@@ -57,56 +59,51 @@ def _offsets(text: str) -> str:
 _OF_TOPICS = (
     ConfigDef(
         "local.retention.bytes",
-        ConfigType.LONG,
-        str(AS_RETENTION),
-        Scope.BOTH,
-        Whole(AS_RETENTION, INT64),
+        int64(AS_RETENTION, low=AS_RETENTION),
         "Size of a tiered partition on each broker's disk, above which its oldest uploaded "
         "segments are deleted there; -2: as `retention.bytes`.",
+        scope=Scope.BOTH,
         dynamic=True,
         synonym="log.local.retention.bytes",
     ),
     ConfigDef(
         "local.retention.ms",
-        ConfigType.LONG,
-        str(AS_RETENTION),
-        Scope.BOTH,
-        Whole(AS_RETENTION, INT64),
+        int64(AS_RETENTION, low=AS_RETENTION),
         "Age above which the uploaded segments of a tiered topic are deleted from the brokers' "
         "disks; -2: as `retention.ms`.",
+        scope=Scope.BOTH,
         dynamic=True,
         synonym="log.local.retention.ms",
     ),
     ConfigDef(
         "remote.log.copy.disable",
-        ConfigType.BOOLEAN,
-        "false",
-        Scope.TOPIC,
-        Boolean(),
+        boolean(default=False),
         "If `true`, a tiered topic uploads no further segments. Those already in the object store "
         "can still be read.",
+        scope=Scope.TOPIC,
         dynamic=True,
     ),
     ConfigDef(
         "remote.log.delete.on.disable",
-        ConfigType.BOOLEAN,
-        "false",
-        Scope.TOPIC,
-        Boolean(),
+        boolean(default=False),
         "Must be `true` for `remote.storage.enable` to be turned off, which deletes the records "
         "that are only in the store.",
+        scope=Scope.TOPIC,
         dynamic=True,
         side_effects=True,
     ),
     ConfigDef(
         RESTORE_FROM,
-        ConfigType.STRING,
-        "",
-        Scope.TOPIC,
-        Pattern(f"({TOPIC_FOLDER})?", "a topic's folder, as `quorate topic restore --list` shows"),
+        string(
+            "",
+            Pattern(
+                f"({TOPIC_FOLDER})?", "a topic's folder, as `quorate topic restore --list` shows"
+            ),
+        ),
         "The folder below `remote.log.storage.url` whose records a new topic begins with "
         "(`quorate topic restore`). It can only be given when the topic is created, with the "
         "permission ALTER on the cluster.",
+        scope=Scope.TOPIC,
         dynamic=True,
         kafka=False,
         copied=False,
@@ -114,12 +111,10 @@ _OF_TOPICS = (
     ),
     ConfigDef(
         RESTORE_INTO,
-        ConfigType.STRING,
-        "",
-        Scope.TOPIC,
-        Pattern("[a-zA-Z0-9._-]{0,249}", "a topic's name"),
+        string("", Pattern("[a-zA-Z0-9._-]{0,249}", "a topic's name")),
         "The topic that `remote.log.restore.from` is meant for. It keeps a tool that copies the "
         "settings of a restored topic from restoring the records again.",
+        scope=Scope.TOPIC,
         dynamic=True,
         kafka=False,
         copied=False,
@@ -127,12 +122,10 @@ _OF_TOPICS = (
     ),
     ConfigDef(
         RESTORE_OFFSETS,
-        ConfigType.STRING,
-        "",
-        Scope.TOPIC,
-        Parsed(_offsets, "a list of START-END"),
+        string("", Parsed(_offsets, "a list of START-END")),
         "The first offset and the end of what is restored, for each partition in order. It goes "
         "with `remote.log.restore.from`, and neither of them ever changes.",
+        scope=Scope.TOPIC,
         dynamic=True,
         kafka=False,
         copied=False,
@@ -140,12 +133,10 @@ _OF_TOPICS = (
     ),
     ConfigDef(
         ENABLE,
-        ConfigType.BOOLEAN,
-        "false",
-        Scope.TOPIC,
-        Boolean(),
+        boolean(default=False),
         "Whether closed segments are uploaded to the [object store](../operate/tiered-storage.md). "
         "Not for compacted topics. From feature level 7 on.",
+        scope=Scope.TOPIC,
         dynamic=True,
         side_effects=True,
     ),
@@ -154,10 +145,7 @@ _OF_TOPICS = (
 _OF_THE_STORE = (
     ConfigDef(
         URL,
-        ConfigType.STRING,
-        None,
-        Scope.BROKER,
-        _URL,
+        string(None, _URL),
         "The object store of tiered topics: `s3://BUCKET/PATH`, `gs://BUCKET/PATH`, "
         "`az://CONTAINER/PATH`, or `file:///PATH` for a folder that all brokers share. It is a "
         "cluster-wide setting. If the cluster has none, the value in the controller's file is "
@@ -169,10 +157,7 @@ _OF_THE_STORE = (
     ),
     ConfigDef(
         MOVED_FROM,
-        ConfigType.STRING,
-        None,
-        Scope.BROKER,
-        _URL,
+        string(None, _URL),
         "Confirms that you have copied all objects to a new object store, and names the former "
         "URL. While the store has data, `remote.log.storage.url` can only be changed together "
         "with this setting.",
@@ -183,10 +168,7 @@ _OF_THE_STORE = (
     ),
     ConfigDef(
         "remote.log.storage.endpoint",
-        ConfigType.STRING,
-        None,
-        Scope.BROKER,
-        Parsed(plain_endpoint, "an address like https://HOST:PORT"),
+        string(None, Parsed(plain_endpoint, "an address like https://HOST:PORT")),
         "The address of the object store's server, for MinIO, Ceph or an emulator. Not set: the "
         "cloud provider's own.",
         kafka=False,
@@ -195,49 +177,34 @@ _OF_THE_STORE = (
     ),
     ConfigDef(
         "remote.log.storage.region",
-        ConfigType.STRING,
-        None,
-        Scope.BROKER,
-        Pattern(r"[A-Za-z0-9_-]{0,64}", "the name of a region"),
+        string(None, Pattern(r"[A-Za-z0-9_-]{0,64}", "the name of a region")),
         "The region of an S3 bucket. Not set: `AWS_REGION`, then `AWS_DEFAULT_REGION`, or else "
         "`us-east-1`.",
         kafka=False,
     ),
     ConfigDef(
         "remote.log.storage.access.key",
-        ConfigType.PASSWORD,
-        None,
-        Scope.BROKER,
-        Pattern(r"[!-~]{0,256}", "up to 256 characters of ASCII, without spaces"),
+        password(Pattern(r"[!-~]{0,256}", "up to 256 characters of ASCII, without spaces")),
         "The id of the access key for S3, or the name of Azure's storage account.",
         kafka=False,
     ),
     ConfigDef(
         "remote.log.storage.secret.key",
-        ConfigType.PASSWORD,
-        None,
-        Scope.BROKER,
-        Pattern(r"[\s!-~]*", "text of ASCII"),
+        password(Pattern(r"[\s!-~]*", "text of ASCII")),
         "The secret access key for S3, the JSON of a service account's key for GCS, or the key of "
         "Azure's storage account. Not set: the cloud's usual variables, or the machine's role.",
         kafka=False,
     ),
     ConfigDef(
         "remote.log.storage.truststore.location",
-        ConfigType.STRING,
-        None,
-        Scope.BROKER,
-        Pattern(r"[^\x00-\x1f]{0,4096}", "a path"),
+        string(None, Pattern(r"[^\x00-\x1f]{0,4096}", "a path")),
         "A PEM file with CA certificates that verify the object store, in addition to the "
         "system's. Not set: for S3, `AWS_CA_BUNDLE`.",
         kafka=False,
     ),
     ConfigDef(
         "remote.log.storage.request.timeout.ms",
-        ConfigType.INT,
-        "30000",
-        Scope.BROKER,
-        Whole(100, 600_000),
+        int32(30_000, low=100, high=600_000),
         "Time limit of a request to the store, with its retries. Progress of an upload renews it.",
         kafka=False,
     ),
@@ -246,10 +213,7 @@ _OF_THE_STORE = (
 _OF_BROKERS = (
     ConfigDef(
         UPLOAD_AGE,
-        ConfigType.LONG,
-        "3600000",
-        Scope.BROKER,
-        Whole(-1, INT64),
+        int64(3_600_000, low=-1),
         "The active segment of a tiered topic is closed and uploaded once its first record was "
         "written this long ago; -1: no limit. Changing it while brokers run needs feature level "
         "8.",
@@ -258,10 +222,7 @@ _OF_BROKERS = (
     ),
     ConfigDef(
         SCRUB_RATE,
-        ConfigType.LONG,
-        str(1024 * 1024),
-        Scope.BROKER,
-        Whole(0, INT64),
+        int64(1024 * 1024, low=0),
         "The rate at which a broker reads the objects of the partitions that it leads, to find "
         "damage; 0: it only lists them. Changing it while brokers run needs feature level 8.",
         dynamic=True,
@@ -269,10 +230,7 @@ _OF_BROKERS = (
     ),
     ConfigDef(
         "remote.log.manager.copier.thread.pool.size",
-        ConfigType.INT,
-        "4",
-        Scope.BROKER,
-        Whole(1, 2**31 - 1),
+        int32(4, low=1, high=2**31 - 1),
         "Segments that a broker uploads at the same time; more than 16 count as 16. Each takes up "
         "to 32 MiB of memory.",
         dynamic=True,
@@ -280,28 +238,19 @@ _OF_BROKERS = (
     ),
     ConfigDef(
         "remote.log.manager.copy.max.bytes.per.second",
-        ConfigType.LONG,
-        str(INT64),
-        Scope.BROKER,
-        Whole(1, INT64),
+        int64(INT64, low=1),
         "Bytes per second that a broker uploads, for all partitions together.",
         dynamic=True,
     ),
     ConfigDef(
         "remote.log.manager.task.interval.ms",
-        ConfigType.LONG,
-        "30000",
-        Scope.BROKER,
-        Whole(1, INT64),
+        int64(30_000, low=1),
         "How often a leader looks for segments to upload, and for objects to remove.",
         dynamic=True,
     ),
     ConfigDef(
         "remote.log.reader.cache.bytes",
-        ConfigType.LONG,
-        str(128 * 1024 * 1024),
-        Scope.BROKER,
-        Whole(1024 * 1024, INT64),
+        int64(128 * 1024 * 1024, low=1024 * 1024),
         "Memory for caching data that a broker has read from the object store, including "
         "read-ahead.",
         dynamic=True,
@@ -309,10 +258,7 @@ _OF_BROKERS = (
     ),
     ConfigDef(
         "remote.log.reader.threads",
-        ConfigType.INT,
-        "16",
-        Scope.BROKER,
-        Whole(1, 2**31 - 1),
+        int32(16, low=1, high=2**31 - 1),
         "Reads from the store that a broker does at the same time for consumers; more than 64 "
         "count as 64.",
         dynamic=True,

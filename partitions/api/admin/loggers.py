@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from metadata.cluster.decisions import ConfigOperation
-from metadata.settings import ConfigDef, ConfigEntry, ConfigSource, ConfigType, Scope
-from metadata.settings.definition import OneOfWords
+from metadata.settings import ConfigDef, ConfigEntry, ConfigSource
+from metadata.settings.definition import OneOfWords, string
 from metadata.settings.table import suggestion
 from partitions.api.admin.services import AdminServices
 from partitions.errors import ErrorCode, KafkaError
@@ -38,9 +38,7 @@ def logger_entries(loggers: Loggers) -> dict[str, ConfigEntry]:
 
 def _entry(name: str, level: str) -> ConfigEntry:
     about = "The level of the broker's log" + ("" if name == ROOT else f" from {name}") + "."
-    definition = ConfigDef(
-        name, ConfigType.STRING, None, Scope.BROKER, OneOfWords(tuple(LEVELS)), about, dynamic=True
-    )
+    definition = ConfigDef(name, string(None, OneOfWords(tuple(LEVELS))), about, dynamic=True)
     source = ConfigSource.DYNAMIC_BROKER_LOGGER
     return ConfigEntry(name, definition, level, level, source, read_only=False, synonyms=())
 

@@ -22,7 +22,8 @@ from metadata.cluster.records import AdvertisedListener
 from metadata.settings import BrokerSettings
 from metadata.settings.addresses import Endpoint
 from metadata.settings.consistency import leaves_peers_open, protects_peers
-from metadata.settings.topics import BATCH_BYTES_MAX, INT32
+from metadata.settings.definition import INT32
+from metadata.settings.topics import BATCH_BYTES_MAX
 from partitions.broker.broker import Broker, BrokerHost
 from partitions.broker.component_settings import quota_windows
 from partitions.broker.control_plane import Addresses

@@ -9,12 +9,11 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from metadata.settings import load_settings
-from metadata.settings.definition import ConfigDef, ConfigType, Lenient, Scope
+from metadata.settings.definition import INT32, INT64, ConfigDef, ConfigType, Lenient, Scope
 from metadata.settings.errors import InvalidConfig
 from metadata.settings.groups import OF_ONE_GROUP
 from metadata.settings.loading import InvalidSettings
 from metadata.settings.table import BROKER_CONFIGS, CONFIGS
-from metadata.settings.topics import INT32, INT64
 from partitions.testing.broker import SETTINGS
 
 NUMBERS = (ConfigType.SHORT, ConfigType.INT, ConfigType.LONG, ConfigType.DOUBLE)

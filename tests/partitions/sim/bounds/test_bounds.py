@@ -9,10 +9,10 @@ from random import Random
 import pytest
 from structlog.testing import capture_logs
 
+from metadata.settings.definition import INT32, INT64
 from metadata.settings.groups import OF_ONE_GROUP
 from metadata.settings.loading import load_settings
 from metadata.settings.table import CONFIGS
-from metadata.settings.topics import INT32, INT64
 from partitions.broker.component_settings import timing
 from partitions.storage.compaction import compact
 from tests.partitions.sim.bounds.cases import NUMBERS, Case, every_case, extremes, settings_of
