@@ -8,7 +8,7 @@ answers NOT_CONTROLLER and does nothing.
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Coroutine, Mapping, Sequence
 from functools import partial
 from typing import Any, NamedTuple, TypeVar
 
@@ -65,19 +65,24 @@ from metadata.rpc import UNREACHABLE, OnAnswer, Rpc, RpcAnswer, contain_call
 from metadata.settings import BrokerLayers
 from metadata.settings.tiering import URL
 from metadata.settings.tiering.url import plain_url
+from raftlog import tasks
 from raftlog.boundary import PeriodicTask
 from raftlog.logs import get_logger
 from raftlog.ready import SoftState
 from raftlog.seams import Reactor
+from raftlog.tasks import Call
 from raftlog.thresholds import threshold
 from raftlog.types import TERM_JUMP, ReplicaId, Role
 
 log = get_logger()
 Result = TypeVar("Result")
+_ItemResult = Mapping[str, Any] | RpcAnswer
+"""An item's values for the response, or its error."""
 
 STARTING_US = 2_000_000
 """A topic's creation waits at most this long for brokers that are connected but still fenced."""
 _NOT_ACTIVE = RpcAnswer(error=NOT_CONTROLLER, message="this broker is not the controller")
+_DEPOSED = RpcAnswer(error=NOT_CONTROLLER, message="the controller has changed")
 MOVES_PER_ENTRY = threshold(1_000, tiny=(1, 3))
 """At most this many reassignments go into one entry, whose size is limited."""
 ITEMS_AT_ONCE = threshold(20, tiny=(1,))
@@ -272,67 +277,55 @@ class Controller:
         )
 
     def _create_topics(self, arguments: Any, on_answer: OnAnswer) -> None:
-        validate_only = arguments["validate_only"]
-        configs = {item["name"]: item["configs"] for item in arguments["items"]}
+        items = arguments["items"]
+        configs = {item["name"]: item["configs"] for item in items}
         order = TargetsFirst(configs, self._reactor.call_soon)
-
-        def in_turn(item: Mapping[str, Any], gather: _ItemOutcome) -> None:
-            order.begin(item["name"], partial(self._work_on, create, item, gather))
-
-        def create(item: Mapping[str, Any], gather: _ItemOutcome) -> None:
-            if not self._active:
-                order.ended(item["name"])
-                gather.failed(RpcAnswer(error=NOT_CONTROLLER, message="the controller has changed"))
-                return
-            request = decide.NewTopic(
-                item["name"],
-                item["partitions"],
-                item["replication_factor"],
-                dict(enumerate(item["assignments"])),
-                item["configs"],
-            )
-            topic_id = self._reactor.random.randbytes(16)
-
-            def creation(image: MetadataImage) -> decide.Decision[CreatedTopic]:
-                return decide.create_topic(
-                    image,
-                    request,
-                    topic_id,
-                    self._settings.defaults(),
-                    capacity=self._settings.capacity,
-                    full=self.disks.full,
-                    broker=self._settings.layers(),
-                )
-
-            def created(made: CreatedTopic) -> None:
-                order.ended(request.name)
-                gather.done(
-                    {
-                        "topic_id": made.topic_id,
-                        "partitions": made.partitions,
-                        "replication_factor": made.replication_factor,
-                    }
-                )
-
-            def refused(answer: RpcAnswer) -> None:
-                order.ended(request.name)
-                gather.failed(answer)
-
-            self._decide_settings(
-                request.configs,
-                validate_only,
-                lambda image, is_trial: (
-                    order.trial(request.name, image, creation) if is_trial else creation(image)
-                ),
-                created,
-                refused,
-            )
-
+        create = partial(self._create_topic, order, arguments["validate_only"])
         usual = self._settings.defaults().replication_factor
-        factors = [item["replication_factor"] for item in arguments["items"]]
+        factors = [item["replication_factor"] for item in items]
         factor = max([usual if each == -1 else each for each in factors], default=0)
-        begin = partial(self._each, arguments["items"], on_answer, in_turn)
+        begin = partial(self._each, items, on_answer, partial(self._run_item, create))
         self._when_started(factor, self._reactor.now_us() + STARTING_US, begin)
+
+    async def _create_topic(
+        self, order: TargetsFirst, validate_only: bool, item: Mapping[str, Any]
+    ) -> _ItemResult:
+        name = item["name"]
+        await Call[None](lambda done: order.begin(name, partial(done, None)))
+        if not self._active:
+            order.ended(name)
+            return _DEPOSED
+        assignments = dict(enumerate(item["assignments"]))
+        request = decide.NewTopic(
+            name, item["partitions"], item["replication_factor"], assignments, item["configs"]
+        )
+        topic_id = self._reactor.random.randbytes(16)
+
+        def creation(image: MetadataImage) -> decide.Decision[CreatedTopic]:
+            return decide.create_topic(
+                image,
+                request,
+                topic_id,
+                self._settings.defaults(),
+                capacity=self._settings.capacity,
+                full=self.disks.full,
+                broker=self._settings.layers(),
+            )
+
+        def decision(image: MetadataImage, is_trial: bool) -> decide.Decision[CreatedTopic]:
+            return order.trial(name, image, creation) if is_trial else creation(image)
+
+        made = await Call[CreatedTopic | RpcAnswer](
+            lambda done: self._decide_settings(request.configs, validate_only, decision, done, done)
+        )
+        order.ended(name)
+        if isinstance(made, RpcAnswer):
+            return made
+        return {
+            "topic_id": made.topic_id,
+            "partitions": made.partitions,
+            "replication_factor": made.replication_factor,
+        }
 
     def _when_started(self, wanted: int, until_us: int, go_on: Callable[[], None]) -> None:
         """Call `go_on` once `wanted` brokers are live, no broker is starting, or `until_us` has
@@ -606,6 +599,24 @@ class Controller:
             work(item, outcome)
         except Exception as error:
             contain_call(self._reactor, "decision", error, outcome.failed)
+
+    def _run_item(
+        self,
+        work: Callable[[Any], Coroutine[Any, Any, _ItemResult]],
+        item: Any,
+        outcome: _ItemOutcome,
+    ) -> None:
+        """Start the coroutine `work(item)`. The next item does not wait for it."""
+
+        def ended(result: _ItemResult | Exception) -> None:
+            if isinstance(result, Exception):
+                contain_call(self._reactor, "decision", result, outcome.failed)
+            elif isinstance(result, RpcAnswer):
+                outcome.failed(result)
+            else:
+                outcome.done(result)
+
+        tasks.run(work(item), ended, Exception)
 
     def _next_items(self) -> None:
         """Process up to ITEMS_AT_ONCE queued items of admin requests, such as topics to create, and
