@@ -315,9 +315,7 @@ class Controller:
         def decision(image: MetadataImage, is_trial: bool) -> decide.Decision[CreatedTopic]:
             return order.trial(name, image, creation) if is_trial else creation(image)
 
-        made = await Call[CreatedTopic | RpcAnswer](
-            lambda done: self._decide_settings(request.configs, validate_only, decision, done, done)
-        )
+        made = await self._decide_settings(request.configs, validate_only, decision)
         order.ended(name)
         if isinstance(made, RpcAnswer):
             return made
@@ -470,10 +468,10 @@ class Controller:
     def _alter_configs(self, arguments: Any, on_answer: OnAnswer) -> None:
         validate_only = arguments["validate_only"]
 
-        def alter(item: Mapping[str, Any], gather: _ItemOutcome) -> None:
+        async def alter(item: Mapping[str, Any]) -> _ItemResult:
             resource = ConfigResource(item["type"], item["name"])
             changes = [decide.ConfigChange(*change) for change in item["changes"]]
-            self._decide_settings(
+            changed = await self._decide_settings(
                 _to_prove(self._deciding.image.config(resource), changes),
                 validate_only,
                 lambda image, is_trial: decide.alter_configs(
@@ -484,50 +482,42 @@ class Controller:
                     validate_only=is_trial,
                     broker=self._settings.layers(),
                 ),
-                lambda changed: gather.done({}),
-                gather.failed,
             )
+            return changed if isinstance(changed, RpcAnswer) else {}
 
-        self._each(arguments["items"], on_answer, alter)
+        self._each(arguments["items"], on_answer, partial(self._run_item, alter))
 
-    def _decide_settings(
+    async def _decide_settings(
         self,
         given: Mapping[str, str | None],
         validate_only: bool,
         decision: Callable[[MetadataImage, bool], decide.Decision[Result]],
-        on_done: Callable[[Result], None],
-        on_error: OnAnswer,
-    ) -> None:
+    ) -> Result | RpcAnswer:
         """Validate and commit a change of settings, or a new topic with its settings.
 
         A change that sets the object store's URL or enables tiered storage takes three steps: it is
         validated, the live brokers test that they all reach the same object store, and it is
         validated again and committed, since the metadata may have changed meanwhile.
         """
-
-        def proven(answer: RpcAnswer) -> None:
-            if answer.error is not None:
-                on_error(answer)
-            elif not self._active:
-                on_error(RpcAnswer(error=NOT_CONTROLLER, message="the controller has changed"))
-            else:
-                take()
-
-        def take() -> None:
-            self._deciding.decide(lambda image: decision(image, validate_only), on_done, on_error)
-
-        def prove(tried: Result) -> None:
+        if is_tiered(given) or given.get(URL):
+            tried = await self._decide(lambda image: decision(image, True))
+            if isinstance(tried, RpcAnswer):
+                return tried
             present = store_url(self._deciding.image, self._settings.layers())
             url = plain_url((given.get(URL) or "").strip()) or present
-            if url is None:
-                take()
-            else:
-                self._proofs.prove(url, proven, marks=not validate_only)
+            if url is not None:
+                prove = partial(self._proofs.prove, url, marks=not validate_only)
+                proof = await Call[RpcAnswer](prove)
+                if proof.error is not None:
+                    return proof
+                if not self._active:
+                    return _DEPOSED
+        return await self._decide(lambda image: decision(image, validate_only))
 
-        if is_tiered(given) or given.get(URL):
-            self._deciding.decide(lambda image: decision(image, True), prove, on_error)
-        else:
-            take()
+    def _decide(
+        self, decision: Callable[[MetadataImage], decide.Decision[Result]]
+    ) -> Call[Result | RpcAnswer]:
+        return Call(lambda done: self._deciding.decide(decision, done, done))
 
     def _alter_quotas(self, arguments: Any, on_answer: OnAnswer) -> None:
         validate_only = arguments["validate_only"]
