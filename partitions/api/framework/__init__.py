@@ -4,6 +4,7 @@ context              the request's client, and the answers that a handler may re
 services             what all handlers get, and the interfaces of the rest of the broker
 authorization        checks permissions
 gather               combines results that arrive one by one into one response
+coroutines           runs the steps of a request that waits more than once
 response_queue       builds large responses in steps
 listings             lists all groups, transactional ids or clients
 byte_budget          limits the memory of responses and long polls

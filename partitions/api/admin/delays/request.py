@@ -11,6 +11,7 @@ from metadata.cluster.errors import MetadataError
 from metadata.cluster.feature_levels import DELAY_TOPIC_STATE, require_level
 from partitions.api.admin.services import AdminServices
 from partitions.api.framework.context import Answer, RequestContext
+from partitions.api.framework.coroutines import run_part
 from partitions.api.framework.gather import Gather
 from partitions.delays.replicas import DelayPartition
 from partitions.errors import ErrorCode, KafkaError
@@ -43,6 +44,10 @@ def check_count(field: str, items: Sized, limit: int = RECORDS_MAX) -> None:
     if len(items) > limit:
         text = f"{field}: {len(items)} are given, at most {limit} are allowed"
         raise KafkaError(ErrorCode.INVALID_REQUEST, text)
+
+
+def _fail(body: _Response, error: KafkaError) -> None:
+    body.error_code, body.error_message = error.code.value, error.message
 
 
 class DelayRequest:
@@ -84,27 +89,24 @@ class DelayRequest:
         """Start the coroutine `work`, which fills in the response `body`, and return the possibly
         pending response. It is sent when `work` returns or raises an error, or when the request
         times out."""
-
-        def ended(error: Exception | None) -> None:
-            if isinstance(error, CorruptLog):
-                replica = self.delay_partition.replica
-                replica.group_handle.take_offline(str(error))
-                error = storage_error(replica.topic, replica.partition)
-            elif isinstance(error, ReadFailed):
-                error = read_error(error)
-            if error is None:
-                body.error_code = ErrorCode.NONE.value
-            elif isinstance(error, KafkaError):
-                body.error_code, body.error_message = error.code.value, error.message
-            else:
-                self._context.on_fault(self._context.api_key, error)
-            self._answer.arrived()
-
         body.error_code = ErrorCode.REQUEST_TIMED_OUT.value
-        self._answer.expect()
-        tasks.run(work, ended, Exception)
+        run_part(self._context, self._answer, self._fill(body, work))
         due_us = self._context.received_us + TIMEOUT_US
         return self._answer.start(body, self._services.timeouts, due_us)
+
+    async def _fill(self, body: _Response, work: Coroutine[object, None, None]) -> None:
+        try:
+            await work
+        except CorruptLog as damage:
+            replica = self.delay_partition.replica
+            replica.group_handle.take_offline(str(damage))
+            _fail(body, storage_error(replica.topic, replica.partition))
+        except ReadFailed as failure:
+            _fail(body, read_error(failure))
+        except KafkaError as error:
+            _fail(body, error)
+        else:
+            body.error_code = ErrorCode.NONE.value
 
     def _check(self) -> None:
         self.state.check_current()
