@@ -7,7 +7,10 @@ If markers are still missing at the timeout, the response reports the decision.
 
 from __future__ import annotations
 
-from partitions.api.framework.context import Answer, RequestContext, guarded
+from functools import partial
+
+from partitions.api.framework.context import Answer, RequestContext
+from partitions.api.framework.coroutines import run_part
 from partitions.api.framework.gather import Gather
 from partitions.api.transactions.errors import OPEN, shown
 from partitions.api.transactions.services import TransactionServices
@@ -16,6 +19,7 @@ from partitions.coordinators.transactions.transaction import BUMPS_EPOCH
 from partitions.errors import ErrorCode
 from partitions.security import Operation, transaction_resource
 from partitions.wire import end_txn as schema
+from raftlog.tasks import Call
 
 TIMEOUT_US = 5_000_000
 FENCED_VERSION, ABORTABLE_VERSION = 2, 4
@@ -35,20 +39,17 @@ def handle(
     version = BUMPS_EPOCH if context.api_version >= EPOCH_VERSION else 0
     body = _Response(error_code=OPEN.value)
     gather: Gather[_Response] = Gather()
+    producer = Producer(request.producer_id, request.producer_epoch)
 
-    def decided(error: ErrorCode, producer: Producer) -> None:
-        body.producer_id, body.producer_epoch = producer
+    async def end() -> None:
+        decide = partial(coordinator.end, name, producer, request.committed, version)
+        error, (body.producer_id, body.producer_epoch) = await Call[tuple[ErrorCode, Producer]](
+            lambda done: decide(lambda error, successor: done((error, successor)))
+        )
         if error is ErrorCode.NONE:
             body.error_code = error.value
-            coordinator.after_commit_markers(name, guarded(context, done))
-        else:
-            done(error)
-
-    def done(error: ErrorCode) -> None:
+            error = await Call[ErrorCode](partial(coordinator.after_commit_markers, name))
         body.error_code = shown(error, context.api_version, ABORTABLE_VERSION, FENCED_VERSION).value
-        gather.arrived()
 
-    gather.expect()
-    producer = Producer(request.producer_id, request.producer_epoch)
-    coordinator.end(name, producer, request.committed, version, guarded(context, decided))
+    run_part(context, gather, end())
     return gather.start(body, services.timeouts, context.received_us + TIMEOUT_US)
