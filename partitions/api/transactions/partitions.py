@@ -4,9 +4,11 @@ transaction is going to write to."""
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from functools import partial
 
 from partitions import wire
 from partitions.api.framework.context import Answer, RequestContext, guarded
+from partitions.api.framework.coroutines import run_part
 from partitions.api.framework.gather import Gather
 from partitions.api.transactions.errors import OPEN, shown
 from partitions.api.transactions.services import TransactionServices
@@ -21,6 +23,7 @@ from partitions.security import (
     transaction_resource,
 )
 from partitions.wire import add_partitions_to_txn as adding
+from raftlog.tasks import Call
 
 TIMEOUT_US = 5_000_000
 FENCED_VERSION = 2
@@ -160,25 +163,20 @@ def add_offsets(
     gather: Gather[wire.add_offsets_to_txn.AddOffsetsToTxnResponse] = Gather()
     body = wire.add_offsets_to_txn.AddOffsetsToTxnResponse(error_code=OPEN.value)
 
-    def done(error: ErrorCode) -> None:
-        error = shown(error, context.api_version, ABORTABLE_VERSION, FENCED_VERSION)
-        body.error_code = error.value
-        gather.arrived()
-
-    def add_partition() -> None:
+    async def add() -> None:
+        # The topic may not exist yet: there may be no consumer, and the producer looks for the
+        # group's coordinator only after this request.
+        await Call[None](lambda done: services.offsets_topic.ensure(partial(done, None)))
         partition = services.groups.partition_of(request.group_id)
-        if partition is None or gather.done:
-            done(ErrorCode.COORDINATOR_NOT_AVAILABLE)
-            return
-        try:
-            coordinator = services.transactions.find(name)
-            partitions = [(CONSUMER_OFFSETS, partition)]
-            coordinator.add_partitions(name, producer, partitions, guarded(context, done))
-        except KafkaError as error:
-            done(error.code)
+        error = ErrorCode.COORDINATOR_NOT_AVAILABLE
+        if partition is not None and not gather.done:
+            try:
+                coordinator = services.transactions.find(name)
+                added = [(CONSUMER_OFFSETS, partition)]
+                error = await Call(partial(coordinator.add_partitions, name, producer, added))
+            except KafkaError as refusal:
+                error = refusal.code
+        body.error_code = shown(error, context.api_version, ABORTABLE_VERSION, FENCED_VERSION).value
 
-    gather.expect()
-    # The topic may not exist yet: there may be no consumer, and the producer looks for the group's
-    # coordinator only after this request.
-    services.offsets_topic.ensure(guarded(context, add_partition))
+    run_part(context, gather, add())
     return gather.start(body, services.timeouts, context.received_us + TIMEOUT_US)
