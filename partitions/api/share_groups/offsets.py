@@ -17,6 +17,7 @@ from metadata.cluster.image import Topic
 from partitions.api.consumer_groups.membership import VisibleTopics, find_coordinator
 from partitions.api.consumer_groups.offset_commit import topic_fault
 from partitions.api.framework.context import Answer, R, RequestContext, guarded
+from partitions.api.framework.coroutines import run_part
 from partitions.api.framework.gather import Gather
 from partitions.api.share_groups.services import ShareServices
 from partitions.coordinators.groups.coordinator import GroupCoordinator
@@ -31,6 +32,7 @@ from partitions.security import Operation, group_resource, topic_resource
 from partitions.wire import alter_share_group_offsets as altering
 from partitions.wire import delete_share_group_offsets as deleting
 from partitions.wire import describe_share_group_offsets as describing
+from raftlog.tasks import Call
 
 TIMEOUT_US = 10_000_000
 PARTITIONS_MAX = 10_000
@@ -61,33 +63,13 @@ def describe(
     """Handle DescribeShareGroupOffsets. Report each share group's start offset and lag in the
     requested partitions or, if none are named, in all partitions that the group has read."""
     gather: Gather[describing.DescribeShareGroupOffsetsResponse] = Gather()
-    groups, waiting = [], deque[Callable[[], None]]()
+    groups, waiting = [], deque[tuple[_Wanted, _Group]]()
 
-    def found(wanted: _Wanted, group: _Group, error: ErrorCode, states: States) -> None:
-        def learned(is_known: bool) -> None:
-            code = error if error or is_known else ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
-            done = guarded(context, partial(finish, wanted, group, code, states))
-            ask_watermarks(services.rpc, _by_leader(services, states), done)
-
-        rewinds = services.groups.rewinds
-        positions = [
-            (rewinds.group_of(key.topic_id, key.partition), max(each.leader_epoch, 0))
-            for key, each in states.items()
-        ]
-        rewinds.learn(positions, guarded(context, learned))
-
-    def finish(
-        wanted: _Wanted, group: _Group, error: ErrorCode, states: States, ends: Ends
-    ) -> None:
-        """Fill in one share group's part of the DescribeShareGroupOffsets response. Only a few
-        groups are queried at a time, so then start the query for the request's next group."""
-        group.error_code = error.value
-        if error is ErrorCode.NONE:
-            describe_topics = _all_topics if wanted.topics is None else _named_topics
-            group.topics = describe_topics(services, context, wanted, states, ends)
-        gather.arrived()
-        if waiting and not gather.done:
-            services.reactor.call_soon(guarded(context, waiting.popleft()))
+    async def describe_waiting() -> None:
+        while waiting and not gather.done:
+            await _describe_group(services, context, *waiting.popleft())
+            if waiting:  # The answers may have come at once: let other work run.
+                await Call[None](lambda done: services.reactor.call_soon(partial(done, None)))
 
     for wanted in request.groups:
         group = _Group(group_id=wanted.group_id, error_code=ErrorCode.REQUEST_TIMED_OUT.value)
@@ -98,14 +80,32 @@ def describe(
         except KafkaError as error:
             group.error_code, group.error_message = error.code.value, error.message
             continue
-        gather.expect()
-        done = guarded(context, partial(found, wanted, group))
-        waiting.append(partial(services.share_groups.states.of_group, wanted.group_id, done))
-    first = [waiting.popleft() for _ in range(min(ASKED_AT_ONCE_MAX, len(waiting)))]
-    for ask in first:  # an answer may come at once, and take the next one
-        ask()
+        waiting.append((wanted, group))
+    for _ in range(min(ASKED_AT_ONCE_MAX, len(waiting))):
+        run_part(context, gather, describe_waiting())
     body = describing.DescribeShareGroupOffsetsResponse(groups=groups)
     return gather.start(body, services.timeouts, context.received_us + TIMEOUT_US)
+
+
+async def _describe_group(
+    services: ShareServices, context: RequestContext, wanted: _Wanted, group: _Group
+) -> None:
+    ask = partial(services.share_groups.states.of_group, wanted.group_id)
+    error, states = await Call[tuple[ErrorCode, States]](
+        lambda done: ask(lambda error, states: done((error, states)))
+    )
+    rewinds = services.groups.rewinds
+    positions = [
+        (rewinds.group_of(key.topic_id, key.partition), max(each.leader_epoch, 0))
+        for key, each in states.items()
+    ]
+    if not await Call[bool](partial(rewinds.learn, positions)):
+        error = error or ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
+    ends = await Call[Ends](partial(ask_watermarks, services.rpc, _by_leader(services, states)))
+    group.error_code = error.value
+    if error is ErrorCode.NONE:
+        describe_topics = _all_topics if wanted.topics is None else _named_topics
+        group.topics = describe_topics(services, context, wanted, states, ends)
 
 
 def _by_leader(services: ShareServices, states: States) -> dict[int, list[int]]:
