@@ -12,7 +12,6 @@ is too large for one call is sent in parts, one after the other.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
 
@@ -41,7 +40,9 @@ from partitions.delays.times import DELIVER_AFTER, DELIVER_AT, due_ms
 from partitions.errors import ErrorCode, KafkaError
 from partitions.records import parse_header, validate_batch
 from partitions.replicas.interface import Replica
+from raftlog import tasks
 from raftlog.cbor_schema import Bytes, Id, Int, tuple_of
+from raftlog.tasks import Call
 
 OPERATION = "write_dead_letters"
 TIMEOUT_US = 10_000_000
@@ -161,22 +162,16 @@ class DeadLetterAccess:
         """Send a batch of dead letters (records that a share group has failed to process) to the
         leader of the partition `destination`. Call `done` with None once the batch is committed, or
         with the error."""
+        tasks.run(self._send(destination, batch), done, KafkaError)
 
-        def answered(result: Sequence[int] | KafkaError) -> None:
-            done(result if isinstance(result, KafkaError) else None)
-
-        def send_part(at: int, before: Sequence[int] | KafkaError) -> None:
-            if isinstance(before, KafkaError) or at >= len(batch):
-                answered(before)
-                return
-            part = [number, parse_header(batch).crc, len(batch), at, batch[at : at + PART_BYTES]]
-            self._part_operation.call(topic, number, part, partial(send_part, at + PART_BYTES))
-
+    async def _send(self, destination: DeadLetterDestination, batch: bytes) -> None:
         topic, number, _ = destination
         if len(batch) <= PART_BYTES:
-            self._operation.call(topic, number, [number, batch], answered)
-        else:
-            send_part(0, ())
+            await Call(partial(self._operation.call, topic, number, [number, batch]))
+            return
+        for at in range(0, len(batch), PART_BYTES):
+            part = [number, parse_header(batch).crc, len(batch), at, batch[at : at + PART_BYTES]]
+            await Call(partial(self._part_operation.call, topic, number, part))
 
     def _serve_part(
         self, reply: Reply, topic_id: bytes, number: int, crc: int, size: int, at: int, part: bytes
