@@ -18,7 +18,7 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Coroutine, Generator
 from functools import partial
-from typing import Any, Generic, TypeVar
+from typing import Any, Generic, TypeVar, overload
 
 from raftlog.boundary import PAUSE_US, boundary_of
 from raftlog.errors import WouldBlock
@@ -177,7 +177,11 @@ class _Driver:
         return False
 
 
-def run(work: Coroutine[Any, Any, T], done: Callable[[T | E], None], expected: type[E]) -> None:
+@overload
+def run(work: Coroutine[Any, Any, T], done: Callable[[T], None]) -> None: ...
+@overload
+def run(work: Coroutine[Any, Any, T], done: Callable[[T | E], None], expected: type[E]) -> None: ...
+def run(work: Coroutine[Any, Any, T], done: Callable[[Any], None], expected: Any = ()) -> None:
     """Start the coroutine `work` now, and pass its result or an `expected` exception to `done`.
 
     Any other exception propagates to the caller of `run`, or of the callback that last resumed the

@@ -4,6 +4,7 @@ with the controller, so that two brokers do not stop at once."""
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
 from typing import Final
 
 from metadata.cluster.feature_levels import STOP_RESERVATIONS
@@ -12,7 +13,9 @@ from metadata.rpc import RpcAnswer
 from partitions.broker.broker import Broker
 from partitions.ops import stopping
 from partitions.replicas.redundancy import QUORUMS, RiskCause, StopRisk
+from raftlog import tasks
 from raftlog.cbor_schema import BOOL
+from raftlog.tasks import Call
 from raftlog.types import METADATA_GROUP
 
 RESERVE_US: Final = 2_000_000
@@ -35,26 +38,19 @@ def ask_to_stop(
     machine = stopping.nodes_of(broker.me.node, query, [stopping.WORKER])
     seen = broker.metadata.image.stop_reservation.number
 
-    def judged(risks: list[StopRisk]) -> None:
-        def refuse(cause: RiskCause) -> None:
-            on_done([*risks, StopRisk(QUORUMS[METADATA_GROUP], 0, cause)])
-
-        def answered(answer: RpcAnswer) -> None:
-            if answer.error is None and answer.value:
-                on_done(risks)
-            else:
-                refuse(RiskCause.NOT_RESERVED)
-
+    async def judge() -> list[StopRisk]:
+        ask = partial(broker.partitions.redundancy.risks, nodes, machine=machine)
+        risks = await Call[list[StopRisk]](ask)
         has_level = broker.metadata.image.feature_level >= STOP_RESERVATIONS
         if ticket is None or not has_level or not stopping.can_stop(risks, query):
-            on_done(risks)
-        elif not is_ticket_held(ticket):
-            refuse(RiskCause.NO_TICKET)
-        elif not broker.control.has_caught_up():  # Its registration would look like its return.
-            refuse(RiskCause.NOT_RESERVED)
-        else:
-            broker.control.client.call(
-                RESERVE_STOP, [nodes, seen], answered, timeout_us=RESERVE_US, answer=BOOL
-            )
+            return risks
+        if not is_ticket_held(ticket):
+            return [*risks, StopRisk(QUORUMS[METADATA_GROUP], 0, RiskCause.NO_TICKET)]
+        if broker.control.has_caught_up():  # Or its registration would look like its return.
+            reserve = partial(broker.control.client.call, RESERVE_STOP, [nodes, seen])
+            answer = await Call[RpcAnswer](partial(reserve, timeout_us=RESERVE_US, answer=BOOL))
+            if answer.error is None and answer.value:
+                return risks
+        return [*risks, StopRisk(QUORUMS[METADATA_GROUP], 0, RiskCause.NOT_RESERVED)]
 
-    broker.partitions.redundancy.risks(nodes, judged, machine=machine)
+    tasks.run(judge(), on_done)
