@@ -7,6 +7,7 @@ writes the cluster's marker object.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
+from functools import partial
 from typing import Any
 
 from metadata.cluster.errors import ErrorCode
@@ -23,7 +24,9 @@ from partitions.object_stores.seam import (
 from partitions.storage.remote.folders import cluster_prefix, marker_key
 from partitions.storage.remote.segments import RemoteList
 from partitions.tiering.moving import MoveCheck
+from raftlog import tasks
 from raftlog.seams import Reactor
+from raftlog.tasks import Call
 from raftlog.types import ReplicaId
 
 _MARKER = b"The brokers of this cluster upload only where they see this object. Do not delete it.\n"
@@ -71,7 +74,7 @@ def serve_proofs(
         elif step is ProofStep.WRITE:
             write()
         elif step is ProofStep.READ:
-            _read(store, others, token, other, reply)
+            tasks.run(_read(store, others, token, other), reply.tell)
         elif step is ProofStep.REMOVE:
             store.delete(
                 [own], lambda error: reply.tell(f"cannot delete: {error}" if error else "")
@@ -111,29 +114,25 @@ class _Reply:
             on_answer(RpcAnswer(None, ErrorCode.INVALID_CONFIG.value if problem else None, problem))
 
 
-def _read(store: ObjectStore, key: str, token: bytes, other: int, reply: _Reply) -> None:
+async def _read(store: ObjectStore, key: str, token: bytes, other: int) -> str:
+    """Read and list the token of the broker `other`, and return the problem, if any."""
     unseen = (
         f"does not see what broker {other} has written: all brokers need the same store, and a "
         "folder must be shared between their machines"
     )
-
-    def listed(page: ObjectListing | ObjectStoreError) -> None:
-        if isinstance(page, ObjectStoreError):
-            reply.tell(f"cannot list: {page}")
-        elif any(each.key == key for each in page.objects):
-            reply.tell("")
-        elif page.more:
-            store.list(folder, page.objects[-1].key, listed)
-        else:
-            reply.tell(unseen)
-
-    def got(data: bytes | ObjectStoreError) -> None:
-        if data == token:
-            store.list(folder, key.rpartition("-")[0], listed)
-        elif isinstance(data, bytes | ObjectMissing):
-            reply.tell(unseen)
-        else:
-            reply.tell(f"cannot read: {data}")
-
-    folder = key.rpartition("/")[0]
-    store.get(key, 0, len(token), got, background=True)
+    try:
+        if await Call[bytes](partial(store.get, key, 0, len(token), background=True)) != token:
+            return unseen
+    except ObjectStoreError as error:
+        return unseen if isinstance(error, ObjectMissing) else f"cannot read: {error}"
+    folder, after = key.rpartition("/")[0], key.rpartition("-")[0]
+    while True:
+        try:
+            page = await Call[ObjectListing](partial(store.list, folder, after))
+        except ObjectStoreError as error:
+            return f"cannot list: {error}"
+        if any(each.key == key for each in page.objects):
+            return ""
+        if not page.more:
+            return unseen
+        after = page.objects[-1].key
