@@ -49,6 +49,11 @@ def sleep(reactor: Reactor, delay_us: int) -> Call[None]:
     return Call(lambda done: reactor.call_at(reactor.now_us() + delay_us, partial(done, None)))
 
 
+def soon(reactor: Reactor) -> Call[None]:
+    """Return an awaitable that completes at the end of this iteration of the event loop."""
+    return Call(lambda done: reactor.call_soon(partial(done, None)))
+
+
 async def unblocked(work: Callable[[], Awaitable[T]]) -> T:
     """Await `work()`. Whenever it raises WouldBlock, wait for the disk read and start it over.
     Raises ReadFailed if that read fails."""
@@ -233,7 +238,7 @@ class Task:
         return not self._is_cancelled and self._as_long_as()
 
     async def _contained(self) -> None:
-        await Call[None](lambda done: self._reactor.call_soon(partial(done, None)))
+        await soon(self._reactor)
         while True:
             try:
                 await self._work()

@@ -16,7 +16,6 @@ snapshot, which has them.
 from __future__ import annotations
 
 from collections.abc import Callable
-from functools import partial
 from typing import Final
 
 from metadata.cluster.codec import REPLICA, VOTERS_MAX
@@ -26,6 +25,7 @@ from metadata.quorum.groups import STORE_GROUP
 from metadata.quorum.replica import MetadataReplica
 from metadata.rpc import Rpc, RpcAnswer
 from partitions.api.admin.store_quorum import StoreQuorumView
+from raftlog import tasks
 from raftlog.cbor_schema import BOOL, Items, Struct, tuple_of
 from raftlog.core.membership import members_of, voters_of
 from raftlog.engine import Engine, MachineReplica
@@ -90,7 +90,7 @@ class FollowedVoters:
             invitation = (broker.replica, broker.epoch, broker.replica in voters)
             if invitation not in self._answers and not broker.fenced:
                 self._answers[invitation] = None
-                self._reactor.call_soon(partial(self._invite, invitation))
+                tasks.run(self._invite(invitation), lambda result: None)
             if invitation in self._answers:
                 answers[invitation] = self._answers[invitation]
             takes_part = answers.get(invitation)
@@ -99,23 +99,21 @@ class FollowedVoters:
         self._answers = answers
         self._reconfiguration.want(voters, learners - voters)
 
-    def _invite(self, invitation: _Invitation) -> None:
-        def answered(answer: RpcAnswer) -> None:
-            if answer.error is None:
-                self._answers[invitation] = answer.value
-                self._update()
-            else:
-                self._reactor.call_at(self._reactor.now_us() + RETRY_US, again)
-
-        def again() -> None:
-            self._answers.pop(invitation, None)
-            self._update()
-
+    async def _invite(self, invitation: _Invitation) -> None:
+        await tasks.soon(self._reactor)
         replica, _, votes = invitation
         start = self._replica.log.snapshot()
         first = Configuration(()) if start.position.index else start.configuration
         arguments = [votes, _FIRST.pack(first)]
-        self._rpc.call(replica.node, INVITE, arguments, answered, TIMEOUT_US, BOOL)
+        answer = await tasks.Call[RpcAnswer](
+            lambda done: self._rpc.call(replica.node, INVITE, arguments, done, TIMEOUT_US, BOOL)
+        )
+        if answer.error is None:
+            self._answers[invitation] = answer.value
+        else:
+            await tasks.sleep(self._reactor, RETRY_US)
+            self._answers.pop(invitation, None)
+        self._update()
 
 
 def view_of(replica: MachineReplica[None], engine: Engine) -> StoreQuorumView:
