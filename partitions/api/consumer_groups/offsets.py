@@ -22,6 +22,7 @@ from partitions.api.consumer_groups.offset_commit import (
 )
 from partitions.api.consumer_groups.services import GroupServices
 from partitions.api.framework.context import Answer, RequestContext, guarded
+from partitions.api.framework.coroutines import run_part
 from partitions.api.framework.gather import Gather
 from partitions.coordinators.groups.coordinator import GroupCoordinator
 from partitions.coordinators.groups.offsets import TopicPartition
@@ -32,6 +33,7 @@ from partitions.errors import ErrorCode, KafkaError
 from partitions.security import Operation, group_resource, topic_resource
 from partitions.wire import offset_delete
 from partitions.wire import offset_fetch as fetching
+from raftlog.tasks import Call
 
 GROUPS_VERSION = 8
 """From this version, one OffsetFetch can name several groups."""
@@ -79,18 +81,7 @@ class _GroupFetch(NamedTuple):
     committed in a transaction that is still open gets UNSTABLE_OFFSET_COMMIT (KIP-447)."""
 
     def start(self, gather: Gather[fetching.OffsetFetchResponse]) -> None:
-        """Start to fill in one group's part of the OffsetFetch response, and make `gather` wait for
-        it.
-
-        There are four steps, of which the first three may wait:
-
-        1. A majority of replicas confirms that this broker is still the group's coordinator.
-        2. The broker's metadata catches up. The client may have heard from another broker that a
-           topic was deleted and created again.
-        3. For each partition whose log was truncated (by a forced recovery or a restore) after its
-           offset was committed, find out where it was truncated.
-        4. Read the committed offsets, and correct those of the truncated partitions.
-        """
+        """Start to fill in the group's part of the response, and make `gather` wait for it."""
         group_id = self.asked.group_id
         try:
             self.services.access.require(self.context, Operation.DESCRIBE, group_resource(group_id))
@@ -98,35 +89,33 @@ class _GroupFetch(NamedTuple):
         except KafkaError as error:
             _fail(self.context, self.asked, self.result, error.code)
             return
-
-        def confirmed(error: ErrorCode) -> None:
-            if error or gather.done:
-                finish(error)
-            else:
-                self._catch_up(coordinator, guarded(self.context, caught_up))
-
-        def caught_up(may_answer: bool) -> None:
-            if may_answer and not gather.done:
-                rewinds, positions = self.services.groups.rewinds, self._positions(coordinator)
-                rewinds.learn(positions, guarded(self.context, learned), coordinator.epoch)
-            else:
-                learned(False)
-
-        def learned(is_known: bool) -> None:
-            finish(self._readiness(coordinator, is_known=is_known))
-
-        def finish(error: ErrorCode) -> None:
-            if gather.done:
-                return
-            if error := error or self._fault(coordinator):
-                _fail(self.context, self.asked, self.result, error)
-            else:
-                self._fill(coordinator)
-            gather.arrived()
-
         self.result.error_code = ErrorCode.COORDINATOR_NOT_AVAILABLE.value
-        gather.expect()
-        coordinator.confirm(guarded(self.context, confirmed))
+        run_part(self.context, gather, self._answer(coordinator, gather))
+
+    async def _answer(
+        self, coordinator: GroupCoordinator, gather: Gather[fetching.OffsetFetchResponse]
+    ) -> None:
+        """Read the committed offsets, after three waits:
+
+        1. A majority of replicas confirms that this broker is still the group's coordinator.
+        2. The broker's metadata catches up. The client may have heard from another broker that a
+           topic was deleted and created again.
+        3. For each partition whose log was truncated (by a forced recovery or a restore) after its
+           offset was committed, its leader says where, so that the offset can be corrected.
+        """
+        error = await Call[ErrorCode](coordinator.confirm)
+        if not error and not gather.done:
+            is_known = await Call[bool](partial(self._catch_up, coordinator))
+            if is_known and not gather.done:
+                learn = partial(self.services.groups.rewinds.learn, self._positions(coordinator))
+                is_known = await Call[bool](partial(learn, own_epoch=coordinator.epoch))
+            error = self._readiness(coordinator, is_known=is_known)
+        if gather.done:
+            return
+        if error := error or self._fault(coordinator):
+            _fail(self.context, self.asked, self.result, error)
+        else:
+            self._fill(coordinator)
 
     def _catch_up(self, coordinator: GroupCoordinator, done: Callable[[bool], None]) -> None:
         """Wait for up-to-date metadata, and call `done` with False if it is known to be behind."""
