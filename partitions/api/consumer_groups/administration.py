@@ -12,15 +12,19 @@ from functools import partial
 from partitions.api.consumer_groups.descriptions import describe_each
 from partitions.api.consumer_groups.offset_commit import TIMEOUT_US
 from partitions.api.consumer_groups.services import GroupServices
-from partitions.api.framework.context import Answer, RequestContext, guarded
+from partitions.api.framework.context import Answer, RequestContext
+from partitions.api.framework.coroutines import run_part
 from partitions.api.framework.gather import Gather
 from partitions.api.framework.listings import Rows, answer_listing, while_active
 from partitions.coordinators.groups.classic.messages import ClassicGroupState
+from partitions.coordinators.groups.coordinator import GroupCoordinator
 from partitions.coordinators.groups.kinds import Classic, ShareGroupKind
+from partitions.coordinators.runtime.state import Done
 from partitions.errors import ErrorCode, KafkaError
 from partitions.security import CLUSTER, Operation, group_resource
 from partitions.wire import delete_groups, describe_groups
 from partitions.wire import list_groups as listing
+from raftlog.tasks import Call
 
 UNKNOWN_GROUP_VERSION = 6
 """From this version, DescribeGroups returns GROUP_ID_NOT_FOUND. Earlier versions show an unknown
@@ -151,57 +155,51 @@ def delete(
         )
         results.append(result)
         try:
-            _delete(services, context, gather, result)
+            services.access.require(context, Operation.DELETE, group_resource(group_id))
+            coordinator = services.groups.find(group_id)
         except KafkaError as error:
             result.error_code, result.error_message = error.code.value, error.message
+            continue
+        run_part(context, gather, _delete(services, context, coordinator, result))
     body = delete_groups.DeleteGroupsResponse(results=results)
     return gather.start(body, services.timeouts, context.received_us + TIMEOUT_US)
 
 
-def _delete(
+async def _delete(
     services: GroupServices,
     context: RequestContext,
-    gather: Gather[delete_groups.DeleteGroupsResponse],
+    coordinator: GroupCoordinator,
     result: delete_groups.DeletableGroupResult,
 ) -> None:
-    """Start to delete one group, and write the outcome into `result`. Raise KafkaError if the
-    deletion cannot start."""
     group_id = result.group_id
-    services.access.require(context, Operation.DELETE, group_resource(group_id))
-    coordinator = services.groups.find(group_id)
-    gather.expect()
 
-    def done(error: ErrorCode) -> None:
-        services.access.audit.changed(context, [(f"group:{group_id}", error.name)])
-        result.error_code = error.value
-        gather.arrived()
+    def delete(done: Done) -> None:
+        if refusal := coordinator.delete(group_id, done):
+            done(refusal)
 
-    def delete(error: ErrorCode = ErrorCode.NONE) -> None:
-        error = error or coordinator.delete(group_id, guarded(context, done))
-        if error is not ErrorCode.NONE:
-            done(error)
+    error = await _delete_share_states(services, coordinator, group_id)
+    error = error or await Call[ErrorCode](delete)
+    services.access.audit.changed(context, [(f"group:{group_id}", error.name)])
+    result.error_code = error.value
 
-    def caught_up(sure: bool) -> None:
-        """Delete a share group's per-partition state, and then the group itself.
 
-        This is called after the broker has tried to bring its metadata up to date; `sure` tells
-        whether that succeeded. Outdated metadata might lack `__share_group_state`, which holds the
-        state. The state is deleted first, because otherwise a new group with the same name would
-        continue from it.
-        """
-        group = coordinator.get(group_id, ShareGroupKind)
-        if not sure:
-            done(ErrorCode.COORDINATOR_NOT_AVAILABLE)
-        elif group is None or group.machine.members:
-            done(ErrorCode.NON_EMPTY_GROUP if group else ErrorCode.NOT_COORDINATOR)
-        else:
-            services.share_groups.states.delete_all(group_id, guarded(context, delete))
+async def _delete_share_states(
+    services: GroupServices, coordinator: GroupCoordinator, group_id: str
+) -> ErrorCode:
+    """Delete the per-partition state of the group, if it is a share group without members.
 
+    The state goes before the group, or a new group of the same name would continue from it.
+    """
     group = coordinator.get(group_id, ShareGroupKind)
     if group is None or group.machine.members:
-        delete()
-    else:
-        services.catch_up(guarded(context, caught_up))
+        return ErrorCode.NONE
+    # Outdated metadata might lack `__share_group_state`, which holds the state.
+    if not await Call[bool](services.catch_up):
+        return ErrorCode.COORDINATOR_NOT_AVAILABLE
+    group = coordinator.get(group_id, ShareGroupKind)
+    if group is None or group.machine.members:
+        return ErrorCode.NON_EMPTY_GROUP if group else ErrorCode.NOT_COORDINATOR
+    return await Call[ErrorCode](partial(services.share_groups.states.delete_all, group_id))
 
 
 def refuse_delete(
