@@ -127,7 +127,7 @@ class Controller:
         self._settings = settings
         self._hears = hears
         self._deciding = Proposals(reactor, app)
-        self._members = QuorumMembers(reactor, app, self._deciding, hears)
+        self.members = QuorumMembers(reactor, app, self._deciding, hears)
         self.pending_operations = PendingOperations(reactor, rpc, app, self._deciding)
         self.disks = KnownDisks(rpc)
         """This holds the last reported state of each broker's disk. The `Reconciler`, which plans
@@ -151,10 +151,10 @@ class Controller:
             (CREATE_PARTITIONS, self._create_partitions),
             (REASSIGN, self._reassign),
             (REMOVE_BROKER, self._remove_broker),
-            (ADD_VOTER, partial(self._change_voters, self._members.add, "directory")),
-            (REMOVE_VOTER, partial(self._change_voters, self._members.remove, "directory")),
-            (REPLACE_VOTER, partial(self._change_voters, self._members.replace, "successor")),
-            (BOOTSTRAP_STORE, lambda arguments, done: self._members.bootstrap_store(done)),
+            (ADD_VOTER, partial(self._change_voters, self.members.add, "directory")),
+            (REMOVE_VOTER, partial(self._change_voters, self.members.remove, "directory")),
+            (REPLACE_VOTER, partial(self._change_voters, self.members.replace, "successor")),
+            (BOOTSTRAP_STORE, lambda arguments, done: self.members.bootstrap_store(done)),
             (RESERVE_STOP, reservations.reserve),
             (UPDATE_FEATURES, self._update_features),
             (SETTLE, self._settle),
@@ -225,7 +225,7 @@ class Controller:
                 lambda nodes: log.warning("lost brokers fenced", nodes=list(nodes)),
                 _log_failure,
             )
-        self._members.start()
+        self.members.start()
         self._expiry.run()
 
     def _expire(self) -> None:
@@ -421,7 +421,7 @@ class Controller:
     def _remove_broker(self, arguments: Any, on_answer: OnAnswer) -> None:
         def remove(item: Mapping[str, Any], gather: _ItemOutcome) -> None:
             self._deciding.decide(
-                lambda image: decide.remove_broker(image, item["node"], self._members.voters),
+                lambda image: decide.remove_broker(image, item["node"], self.members.voters),
                 lambda node: gather.done({}),
                 gather.failed,
             )
@@ -451,7 +451,7 @@ class Controller:
                     gather.failed(answer)
                     return
                 if not validate_only:
-                    self._members.record_voters()
+                    self.members.record_voters()
                 gather.done({})
 
             FeatureUpdate(self._rpc, self._deciding, item["level"], validate_only, told)

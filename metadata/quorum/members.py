@@ -56,7 +56,6 @@ class QuorumMembers:
         """These are the node ids that voted in the metadata quorum when this broker became the
         controller. They count as the wanted voters until the metadata log records some."""
         replica.watch(self._image_changed)
-        replica.on_applied = self._applied
 
     def start(self) -> None:
         """Resume any unfinished change of members. Call this when the broker becomes the
@@ -122,7 +121,7 @@ class QuorumMembers:
             self._waiting.append(wait)
             due_us = self._reactor.now_us() + WAIT_US
             self._reactor.call_at(due_us, partial(self._give_up, wait, failed))
-            self._applied()
+            self.answer_waiting()
 
         self._proposals.decide(decision, decided, failed)
 
@@ -132,7 +131,7 @@ class QuorumMembers:
             text = "the voters are still being changed: `quorate cluster quorum` shows them"
             failed(RpcAnswer(error=UNREACHABLE, message=text))
 
-    def _applied(self) -> None:
+    def answer_waiting(self) -> None:
         """Complete the requests whose change of voters has taken effect."""
         if not self._waiting:
             return

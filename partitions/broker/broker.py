@@ -195,7 +195,6 @@ class Broker:
         reactor = engine.reactor  # its failed callbacks end the process
         self._stranded = PeriodicTask(reactor, "waiting for a controller", self._check_stranded)
         rpc = self.rpc = Rpc(reactor, me, engine.send_app_frame)
-        engine.on_app_frame = rpc.receive
         between = settings.integer("metadata.log.max.record.bytes.between.snapshots")
         metadata = self.metadata = MetadataReplica(self._metadata_offline, between)
         self._marker = BrokerLevelMarker(fs, properties, engine, rpc)
@@ -243,7 +242,6 @@ class Broker:
             first_term=lowest_term(properties.recovery),
             fail=fail,
         )
-        self.draining.on_undrained = manager.preferred.undrained
         self.store_copy = BrokerStore(
             settings=settings,
             properties=properties,
@@ -288,7 +286,6 @@ class Broker:
         self.delay_partitions = DelayPartitions(
             reactor=reactor, indexes=indexes, targets=self.services.deliveries
         )
-        manager.on_delay_replica = self.delay_partitions.open
         self.high_watermarks = HighWatermarks(
             engine=engine, rpc=rpc, manager=manager, image=self._image, leader=notices.table.leader
         )
@@ -303,7 +300,24 @@ class Broker:
             dial_failure=host.transport.dial_failure,
             refuses=host.transport.refuses,
         )
+        self._set_hooks()
         self._recover(fs, properties, recovered)
+
+    def _set_hooks(self) -> None:
+        """Connect each component to those that were built after it, before any Raft group runs.
+
+        A hook holds one function, so a second user would replace the first without an error.
+        """
+        engine, manager, draining = self.engine, self.manager, self.draining
+        engine.on_app_frame = self.rpc.receive
+        engine.on_leadership = lambda group: draining.check_soon()
+        engine.has_space = manager.has_space
+        engine.reachability.drains = draining.drains
+        self.metadata.on_applied = self.control.members.answer_waiting
+        draining.on_undrained = manager.preferred.undrained
+        manager.on_assignment = self._reassignments.update
+        manager.on_delay_replica = self.delay_partitions.open
+        manager.files.tables.on_damage = self.upkeep.tables.repair
 
     def _make_services(self, budget_bytes: int) -> BrokerServices:
         reactor, live, image, control = self.engine.reactor, self.live, self._image, self.control

@@ -97,6 +97,7 @@ class ControlPlane:
             capacity,
         )
         self._controller = Controller(reactor, rpc, metadata, wanted, engine.reachability.hears)
+        self.members = self._controller.members
         self.reconciler = Reconciler(
             reactor=reactor,
             rpc=rpc,

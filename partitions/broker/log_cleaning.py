@@ -124,7 +124,7 @@ class LogUpkeep:
         self._manager = manager
         self._compaction_settings = partial(compaction_settings, settings, live)
         self.compactions = Compactions(reactor, compactor, manager, self._compaction_settings())
-        self._tables = TableUpkeep(reactor, manager)
+        self.tables = TableUpkeep(reactor, manager)
         self.scrub = BrokerScrub(reactor, fs, live, manager)
         self._has_started = control.has_caught_up
         self._times = TimeKeeper(reactor, manager)
@@ -169,7 +169,7 @@ class LogUpkeep:
         repeat periodically."""
         for job in self._jobs:
             job.start()
-        self._tables.start()
+        self.tables.start()
         self.scrub.start()
 
     def settings_changed(self) -> None:

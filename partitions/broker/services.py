@@ -529,6 +529,7 @@ def _share_leader(
     dead_letters: DeadLetterWriter,
 ) -> ShareLeader:
     states = ShareStates(rpc, partitions, coordinators.share_states)
+    coordinators.share_states.remind = states.remind
     existence = ShareGroupExistence(rpc, partitions, coordinators.groups)
     leader = ShareLeader(reactor, existence.ask, states, rules, catch_up, dead_letters.write)
 

@@ -44,7 +44,6 @@ class TableUpkeep:
         repaired."""
         self._is_started = False
         self._catalogs = PeriodicTask(reactor, "catalogs", self._check)
-        manager.files.tables.on_damage = self._on_damage
 
     def start(self) -> None:
         """Begin to rebuild damaged segment indexes, and to look periodically for logs whose catalog
@@ -64,7 +63,8 @@ class TableUpkeep:
         has_more = len(due) == LOGS_MAX or any(each.log.catalog.waiting for each in due)
         self._catalogs.after(BUSY_CHECK_US if has_more else CHECK_US)
 
-    def _on_damage(self, path: str, owner: object) -> None:
+    def repair(self, path: str, owner: object) -> None:
+        """Queue a damaged index file to be rebuilt."""
         if path not in self._damaged:
             self._damaged[path] = owner
             if self._is_started and len(self._damaged) == 1:

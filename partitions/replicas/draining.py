@@ -89,8 +89,6 @@ class Draining:
         self.on_undrained: Callable[[ReplicaId], None] = lambda replica: None
         """Called with each peer that stops draining."""
         rpc.listen(TOPIC, BOOL, self._notified)
-        engine.on_leadership = lambda group: self._check_soon()
-        engine.reachability.drains = self.drains
 
     @property
     def active(self) -> bool:
@@ -115,14 +113,14 @@ class Draining:
         self._backoff.forget(node)
         if self.active:
             self._rpc.notify(node, TOPIC, True)
-            self._check_soon()
+            self.check_soon()
 
     def disconnected(self, node: int) -> None:
         """Forget whether a disconnected peer was draining. The peer announces that again when it
         reconnects."""
         self._connected.discard(node)
         self._peers.discard(node)
-        self._check_soon()
+        self.check_soon()
 
     def _notified(self, sender: ReplicaId, drains: bool) -> None:
         if drains:
@@ -130,7 +128,7 @@ class Draining:
         else:
             self._peers.discard(sender.node)
             self.on_undrained(sender)
-            self._check_soon()
+            self.check_soon()
 
     # --- this broker
 
@@ -159,7 +157,7 @@ class Draining:
         if self.active:
             self._task.run()
 
-    def _check_soon(self) -> None:
+    def check_soon(self) -> None:
         """If this broker is handing over all its leaderships, make it look for possible transfers
         within `BATCH_US`, because a leadership or a peer's state has changed."""
         if self.active and self._reactor.now_us() + BATCH_US < self._due_us:

@@ -155,7 +155,6 @@ class ReplicaManager:
         )
         self._guard.attach(engine)
         self._guard.start_bytes = engine.wal.segment_bytes
-        engine.has_space = self._has_space
         self.preferred = PreferredLeaders(
             engine,
             reactor,
@@ -276,7 +275,8 @@ class ReplicaManager:
     def disk(self) -> DiskGuard:
         return self._guard
 
-    def _has_space(self, group: Group, message: Message, size: int) -> bool:
+    def has_space(self, group: Group, message: Message, size: int) -> bool:
+        """Return whether the disk can take the `size` bytes of a leader's message."""
         replica = self.replicas.get(group.id)
         has_joined = replica is not None and replica.creation.joined_after is not None
         is_new = has_joined and group.node.is_learner

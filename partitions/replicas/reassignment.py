@@ -100,7 +100,6 @@ class Reassignments:
         self._questions: dict[int, list[_Question]] = {}
         """Unsent queries whether a broker has created its replica, by broker id. They go out
         together at the end of the pass."""
-        manager.on_assignment = self._update
         rpc.serve(HAS_JOINED, _QUESTIONS, self._serve_has_joined)
 
     def _serve_has_joined(self, sender: ReplicaId, questions: Any, on_answer: OnAnswer) -> None:
@@ -123,7 +122,7 @@ class Reassignments:
                 answered = partial(_answer, some)
                 self.rpc.call(node, HAS_JOINED, arguments, answered, TIMEOUT_US, _ANSWERS)
 
-    def _update(self, replica: PartitionReplica, partition: Partition | None) -> None:
+    def update(self, replica: PartitionReplica, partition: Partition | None) -> None:
         """Start, restart or stop a partition's reassignment, after its leadership or its assignment
         has changed."""
         move = self._moves.get(replica.group)

@@ -141,7 +141,7 @@ class ShareStateCoordinators(Coordinators[ShareStateCoordinator]):
         self._catch_up = catch_up
         self._rewinds = rewinds
         self.remind: Callable[[ShareKey], None] = lambda key: None
-        """Tells a partition's leader that it has dead letters to write. `ShareStates` sets it."""
+        """Set to `ShareStates.remind`, which is built later."""
 
     def _make(self, replica: Replica) -> ShareStateCoordinator:
         return ShareStateCoordinator(
@@ -205,7 +205,6 @@ class ShareStates:
         self._serve("begin_share_group", ShareStateCoordinator.begin_at, offset=Int(0))
         self._serve("delete_share_state", ShareStateCoordinator.delete)
         rpc.serve("list_share_states", tuple_of(group_id=Text(ID_BYTES_MAX)), self._serve_list)
-        coordinators.remind = self._remind
 
     def read(
         self, key: ShareKey, leader_epoch: int, histories: Sequence[LogHistory], done: OnSnapshot
@@ -320,7 +319,8 @@ class ShareStates:
         for key in keys:
             self.delete(key, deleted)
 
-    def _remind(self, key: ShareKey) -> None:
+    def remind(self, key: ShareKey) -> None:
+        """Tell the partition's leader that it has dead letters to write."""
         node = self._coordinators.leader_of(key, self._leaders)
         if node is not None:
             self._rpc.call(node, REMIND, list(key), lambda answer: None, TIMEOUT_US)
