@@ -64,7 +64,9 @@ class _Opened:
         machine = StoreMachine(objects)
         machine.on_allocated = Heap().tidy
         self._replica = MachineReplica(machine, command_bytes_max=ENTRY_BYTES_MAX)
-        self._marker = StoreLevelMarker(peers.fs, self._replica)
+        self._marker = StoreLevelMarker(peers.fs)
+        self._replica.before_command = self._marker.before_command
+        self._replica.before_snapshot = self._marker.before_snapshot
         host.add_replica(GROUP, self._replica)
         self.member: StoreMember
         self.connections: StoreConnections

@@ -77,7 +77,6 @@ class Lessor:
         self._boundary = boundary_of(reactor)
         self._expiry = PeriodicTask(reactor, "store lease expiry", self._look)
         self._due_us = 0
-        machine.on_lease = self._changed
         replica.watch_leadership(lambda state: self._leadership())
         self.expired = 0
         """The number of leases whose expiry this member has proposed."""
@@ -128,7 +127,7 @@ class Lessor:
         elif not leads:
             self._term = 0
 
-    def _changed(self, lease: int, granted: bool) -> None:
+    def changed(self, lease: int, granted: bool) -> None:
         """Start the timer of a lease that was granted, or forget one that was revoked or
         expired."""
         if granted and self._term:

@@ -13,7 +13,6 @@ from typing import Final
 
 from metadata.store.state.feature_levels import LEVEL_MIN
 from raftlog.disk.properties import UPGRADED_VERSION, mark_directory
-from raftlog.engine import MachineReplica
 from raftlog.errors import Misconfigured
 from raftlog.logs import get_logger
 from raftlog.seams import FileSystem
@@ -32,15 +31,19 @@ class StoreLevelMarker:
     it. The mark is written before the replica first stores a log entry or a snapshot in a newer
     format (a feature level above 1).
 
-    Create this object before the replica starts. If the mark cannot be written, the store's member
-    stops, as after any failed write.
+    Set the replica's `before_command` and `before_snapshot` before it starts. If the mark cannot
+    be written, the store's member stops, as after any failed write.
     """
 
-    def __init__(self, fs: FileSystem, replica: MachineReplica[None]) -> None:
+    def __init__(self, fs: FileSystem) -> None:
         self._fs = fs
         self._is_marked = False
-        replica.before_command = lambda command: self._use(command[0])
-        replica.before_snapshot = lambda first: self._use(int.from_bytes(first[_SNAPSHOT_LEVEL]))
+
+    def before_command(self, command: bytes) -> None:
+        self._use(command[0])
+
+    def before_snapshot(self, beginning: bytes) -> None:
+        self._use(int.from_bytes(beginning[_SNAPSHOT_LEVEL]))
 
     def _use(self, level: int) -> None:
         if level > LEVEL_MIN and not self._is_marked:

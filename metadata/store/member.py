@@ -176,6 +176,9 @@ class StoreMember:
         self._leader: ReplicaId | None = None
         replica.watch_leadership(self._count_leaders)
         replica.on_applied = self._applied
+        self.machine.on_answer = self.writes.answered
+        self.machine.on_restored = self.writes.find_answers
+        self.machine.on_lease = self.lessor.changed
         self.machine.auth.on_changed.append(self._save_users_soon)
 
     def write(self, operation: Operation, on_result: OnResult, actor: Actor = MEMBER) -> None:

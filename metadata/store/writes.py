@@ -175,8 +175,6 @@ class Writes:
         machine: StoreMachine = replica.machine  # type: ignore[assignment]
         self._machine = machine
         self._proposals = _Proposals(reactor, replica, machine)
-        machine.on_answer = self._answered
-        machine.on_restored = self._find_answers
         replica.watch_leadership(lambda state: self._leader_changed())
         rpc.serve(WRITE, _WRITES, self._forwarded, urgent=False)
 
@@ -227,13 +225,14 @@ class Writes:
         self.given_up += asked is not None
         return asked is None or asked.sent > 0
 
-    def _answered(self, session: int, number: int, answer: Answer) -> None:
+    def answered(self, session: int, number: int, answer: Answer) -> None:
+        """Complete a write that has been applied, if it is pending on this member."""
         asked = self._waiting.pop((session, number), None)
         if asked is not None:
             self._unsent.pop((session, number), None)
             asked.on_answer(answer, asked.sent > 1)
 
-    def _find_answers(self) -> None:
+    def find_answers(self) -> None:
         """After a Raft snapshot was installed, complete the pending writes that it already
         includes, with the answers that it keeps for deduplicating retries. Send all other pending
         writes again.
@@ -243,7 +242,7 @@ class Writes:
         for session, number in list(self._waiting):
             answer = self._machine.sessions.answer(session, number)
             if answer is not None:
-                self._answered(session, number, answer)
+                self.answered(session, number, answer)
         self._send_again(self._waiting)
 
     # --- sending

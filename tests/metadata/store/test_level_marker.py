@@ -21,7 +21,9 @@ def store(monkeypatch):
         disk = replica.log._fs
         if not disk.exists("meta.properties"):
             write_properties(disk, Properties("c", engine.me.node, bytes(16), formatting=bytes(16)))
-        StoreLevelMarker(disk, replica)
+        marker = StoreLevelMarker(disk)
+        replica.before_command = marker.before_command
+        replica.before_snapshot = marker.before_snapshot
         start(replica, engine, group, hard_state)
 
     monkeypatch.setattr(MachineReplica, "start", marking)
