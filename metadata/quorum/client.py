@@ -31,11 +31,10 @@ log = get_logger()
 RETRY_US = 50_000
 COVERED_US = 5_000_000
 NOT_CONTROLLER = "NOT_CONTROLLER"
-"""A broker that is not the controller returns this error. Nothing was done, so a retry is safe."""
+"""The error of a broker that is not the controller. Nothing was done, so a retry is safe."""
 
 PASS_ON = "ask_controller"
-"""This operation asks a broker to forward `[operation, arguments, timeout in us]` to the
-controller, and returns the controller's response.
+"""Asks a broker to forward `[operation, arguments, timeout in us]` to the controller.
 
 So a broken link to the controller has no effect while a third broker reaches both sides.
 """
@@ -45,8 +44,8 @@ less."""
 PASS_ON_AGAIN_US = 250_000
 PASS_ON_US_MAX = 60_000_000
 _NOT_PASSED_ON = (PASS_ON, FETCH, SNAPSHOT)
-"""These operations are never forwarded. Any voter serves FETCH and SNAPSHOT, and keeps only one
-such request for each broker."""
+"""Never forwarded. Any voter serves FETCH and SNAPSHOT, and keeps only one such request for each
+broker."""
 _FORWARDED = tuple_of(operation=TEXT, arguments=ANYTHING, timeout_us=Int())
 
 
@@ -60,8 +59,7 @@ class Registration:
     peer_port: int
     rack: str | None
     features: tuple[FeatureRange, ...] = ()
-    """These are the feature levels that the broker announces, if it supports fewer than its release
-    does. An empty tuple means that it announces all levels of its release."""
+    """The feature levels to announce; empty for all that this release supports."""
 
 
 class _Attempt(NamedTuple):
@@ -88,8 +86,7 @@ class ControllerClient:
         is_up: Callable[[ReplicaId], bool] = lambda replica: True,
         connected: Callable[[], Sequence[int]] = lambda: (),
     ) -> None:
-        """Create a client, and serve other brokers' requests to forward operations to the
-        controller.
+        """Also serve other brokers' requests to forward operations to the controller.
 
         `is_up(replica)` says whether a broker is connected or is this one; requests are only sent
         to such brokers. `connected()` returns the node ids of the connected brokers.
@@ -101,19 +98,16 @@ class ControllerClient:
         self._connected = connected
         self._named_index = 0
         self._missed_us: int | None = None
-        """No controller has been reachable since this time. It is None if the last operation found
-        one."""
+        """Since when no controller has been reachable; None if the last operation found one."""
         self._denied_us: int | None = None
-        """This is the time since which the supposed controller has answered NOT_CONTROLLER. It is
-        None after any other response, or a change of leader."""
+        """Since when the supposed controller has answered NOT_CONTROLLER; None after any other
+        response, or a change of leader."""
         self._through: int | None = None
-        """This is the node id of the broker that last forwarded an operation to the controller for
-        us, and is tried first next time. It is None if there is none, or it failed to reach the
-        controller."""
+        """The broker that last forwarded an operation for us, and is tried first next time; None if
+        it failed to reach the controller."""
         self._search_us = 0
-        """While no broker is known that can forward to the controller, a random one is tried. The
-        next such try waits until this time, so that the waiting operations do not all search at
-        once."""
+        """The earliest time to try another random broker as a forwarder, so that the waiting
+        operations do not all search at once."""
         self._waiting: list[_Attempt] = []
         self._retry: Timer | None = None
         rpc.serve(PASS_ON, _FORWARDED, self._pass_on)
@@ -133,14 +127,19 @@ class ControllerClient:
         timeout_us: int,
         answer: CborSchema = ANYTHING,
     ) -> None:
-        """Send `operation` to the controller; `on_answer` is called once, within `timeout_us`.
-        `answer` is the schema of its value."""
+        """Send `operation` to the controller, and call `on_answer` once, within `timeout_us`.
+
+        `answer` is the schema of the response's value.
+        """
         deadline = self._reactor.now_us() + timeout_us
         self._try(_Attempt(operation, arguments, on_answer, deadline, answer))
 
     def when_covered(self, index: int, on_done: Callable[[bool], None]) -> None:
-        """Call back once: with True when this broker has applied entry `index` of the metadata log,
-        or with False after COVERED_US, for example because it is cut off from the leader."""
+        """Call `on_done(True)` when this broker has applied entry `index` of the metadata log.
+
+        After COVERED_US it gets False instead, for example if the broker is cut off from the
+        leader.
+        """
 
         def covered() -> None:
             timer.cancel()
@@ -178,8 +177,7 @@ class ControllerClient:
             )
 
     def _detour(self, attempt: _Attempt, left_us: int) -> None:
-        """Wait for a reachable controller; after a while, let another broker forward the
-        operation."""
+        """Wait for a reachable controller; after a while, go through another broker."""
         now, others = self._reactor.now_us(), self._connected()
         if self._missed_us is None:
             self._missed_us = now
@@ -216,14 +214,12 @@ class ControllerClient:
             self._rpc.call(node, operation, wanted, on_answer, timeout_us)
 
     def reachable(self) -> bool:
-        """Return whether the controller is known and connected. Messages to a disconnected one are
-        lost."""
+        """Return whether the controller is known and connected; otherwise messages are lost."""
         leader = self._app.state.leader
         return leader is not None and self._is_up(leader)
 
     def _again(self, attempt: _Attempt) -> None:
-        """Queue an operation for a retry, which happens when a new controller is confirmed or after
-        RETRY_US, whichever is first."""
+        """Retry when a new controller is confirmed, or after RETRY_US at the latest."""
         self._waiting.append(attempt)
         if self._retry is None:
             due_us = self._reactor.now_us() + RETRY_US
@@ -290,17 +286,14 @@ class BrokerLifecycle:
         self._epoch: int | None = None
         self._asking = False
         self._asked: int | None = None
-        """This is the node id of the controller to which the last registration or heartbeat was
-        sent."""
+        """The controller to which the last registration or heartbeat was sent."""
         self._names_features = True
-        """True if the registration request lists the feature levels that this broker supports. It
-        is False for a retry after a controller of an early release (feature level 1) has rejected
-        that request."""
+        """Whether the registration lists the supported feature levels. False for the retry after a
+        controller of feature level 1 has rejected that."""
         self._has_to_wait = False
-        """True while the controller refuses the registration for now, so that only one warning is
-        logged."""
+        """Whether the registration is refused for now, so that only one warning is logged."""
         self._questions = 0
-        """This numbers the requests. Only the response to the latest one counts."""
+        """The number of the latest request. Responses to earlier ones are ignored."""
         self._timer: Timer | None = None
         app.watch_leadership(self._controller_changed)
 
@@ -311,8 +304,10 @@ class BrokerLifecycle:
 
     @property
     def caught_up(self) -> bool:
-        """Return whether this broker has applied the metadata log up to its own current
-        registration. If so, its metadata has every change from before this process started."""
+        """Whether this broker has applied the metadata log up to its current registration.
+
+        If so, its metadata has every change from before this process started.
+        """
         mine = self._app.image.brokers.get(self._me.node)
         return mine is not None and mine.epoch == self._epoch
 
@@ -339,8 +334,7 @@ class BrokerLifecycle:
             self._next(self._interval_us)
 
     def _controller_changed(self, state: SoftState) -> None:
-        """Send a heartbeat or registration at once when a new controller is elected, because the
-        session timeout for this broker starts to run there.
+        """Contact a new controller at once, because this broker's session starts to expire there.
 
         A request that is still pending at the former controller may take a whole session timeout to
         fail, so it is not waited for. Its response is ignored, and it does no harm if it was

@@ -98,16 +98,14 @@ class ControllerSettings(NamedTuple):
     """Returns the current defaults of new topics."""
     session_timeout_us: int
     lost: tuple[ReplicaId, ...] = ()
-    """These are the brokers (node id and directory id) that an operator gave up as lost when
-    forcing the cluster to recover without a majority. The controller fences them as soon as it
-    becomes active."""
+    """The brokers that an operator gave up in a forced recovery. The controller fences them as soon
+    as it becomes active."""
     first_users: tuple[FirstUser, ...] = ()
     """If the controller creates the cluster, it also creates these users."""
     layers: Callable[[], BrokerLayers] = BrokerLayers
-    """This returns the broker's current settings. The controller needs them to validate the
-    settings of topics and groups, for example against a broker's limits on session timeouts."""
+    """Returns the broker's current settings, which limit those of topics and groups."""
     capacity: Capacity | None = None
-    """This is how many replicas this broker has memory for. All brokers are assumed to be alike."""
+    """How many replicas this broker has memory for. All brokers are assumed to be alike."""
 
 
 class Controller:
@@ -130,8 +128,7 @@ class Controller:
         self.members = QuorumMembers(reactor, app, self._deciding, hears)
         self.pending_operations = PendingOperations(reactor, rpc, app, self._deciding)
         self.disks = KnownDisks(rpc)
-        """This holds the last reported state of each broker's disk. The `Reconciler`, which plans
-        moves of replicas, polls the brokers and updates it."""
+        """The last reported state of each broker's disk, which the `Reconciler` updates."""
         self._proofs = ObjectStoreProofs(reactor, rpc, lambda: app.image, hears)
         self._sessions = BrokerSessions(settings.session_timeout_us)
         self._active = False

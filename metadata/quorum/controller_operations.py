@@ -41,64 +41,54 @@ _INT: Final = Int()
 _ID: Final = Bytes(16)
 _SECRET: Final = Bytes(256, low=1)
 _ASSIGNMENTS: Final = Items(Items(_INT, high=rpc.ITEMS_MAX), high=rpc.ITEMS_MAX)
-"""An assignment lists each partition's nodes, the preferred leader first. The limits are generous,
-so that an oversized assignment fails only its own topic, and not the whole request."""
+"""Each partition's nodes, the preferred leader first. The limits are generous, so that an oversized
+assignment fails only its own topic, and not the whole request."""
 
 REGISTER: Final = "register_broker"
-"""This registers a broker of feature level 1, which names no features, and returns its epoch."""
+"""For a broker of feature level 1, which names no features. Returns its epoch."""
 REGISTER_FEATURES: Final = "register_broker_with_features"
-"""This registers a broker with the features that it supports, and returns its epoch."""
+"""Returns the broker's epoch."""
 HEARTBEAT: Final = "broker_heartbeat"
-"""This renews a broker's session, and returns whether the broker is unfenced."""
+"""Renews a broker's session, and returns whether the broker is unfenced."""
 ALLOT_PRODUCER_IDS: Final = "allot_producer_ids"
-"""With this operation, a broker requests a block of producer ids to hand out. The response is
-`[first id, count]`."""
+"""Returns `[first id, count]`, a block of ids for the broker to hand out."""
 CREATE_TOPICS: Final = "create_topics"
-"""This operation creates topics. For each created topic, the response has its `topic_id`,
-`partitions` and `replication_factor`."""
+"""A created topic's values are `topic_id`, `partitions` and `replication_factor`."""
 DELETE_TOPICS: Final = "delete_topics"
 CREATE_PARTITIONS: Final = "create_partitions"
-"""This operation adds partitions to topics. For each topic that succeeds, the response has its
-`topic_id`."""
+"""A grown topic's only value is `topic_id`."""
 ALTER_CONFIGS: Final = "alter_configs"
 ALTER_CREDENTIALS: Final = "alter_scram_credentials"
 ALTER_QUOTAS: Final = "alter_client_quotas"
 CREATE_ACLS: Final = "create_acls"
 DELETE_ACLS: Final = "delete_acls"
-"""This operation deletes the ACLs that match filters. For each filter, the response lists the
-deleted ACLs under `removed`."""
+"""Each item is a filter. Its value `removed` lists the deleted ACLs."""
 REASSIGN: Final = "reassign_partitions"
 REMOVE_BROKER: Final = "remove_broker"
 ADD_VOTER: Final = "add_voter"
-"""This operation makes a broker a voter of the metadata quorum. The controller responds once the
-change is committed in Raft."""
+"""Answered once the metadata quorum has committed its new configuration, as is REMOVE_VOTER."""
 REMOVE_VOTER: Final = "remove_voter"
-"""This operation removes a broker from the voters of the metadata quorum. The controller responds
-once the change is committed in Raft."""
 UPDATE_FEATURES: Final = "update_features"
 REPLACE_VOTER: Final = "replace_voter"
-"""This gives the vote of a lost broker to another one. Only earlier releases send it."""
+"""Gives the vote of a lost broker to another one. Only earlier releases send it."""
 RESERVE_STOP: Final = "reserve_stop"
-"""This operation requests the stop reservation: a cluster-wide lock that lets only one container's
-brokers shut down at a time. It returns whether the requesting brokers now hold the lock."""
+"""Requests the cluster-wide lock that lets only one container's brokers shut down at a time.
+Returns whether the requesting brokers now hold it."""
 BOOTSTRAP_STORE: Final = "found_store"
-"""This asks the controller to name the key-value store's initial voters, and returns null."""
+"""Has the controller name the key-value store's initial voters. Returns null."""
 FORGET_REMOTE_TOPIC: Final = "forget_remote_topic"
-"""This reports that a deleted topic's objects were removed from the object store, and returns
-null."""
+"""Reports that a deleted topic's objects are gone from the object store. Returns null."""
 SET_OWNER_TOKEN: Final = "set_owner_token"
-"""This operation replaces the random token that proves that this cluster, and not a copy of it,
-owns its folder in the object store. It is a compare-and-swap against the argument `seen`, and
-returns whether it succeeded."""
+"""Replaces the random token that proves that this cluster, and not a copy of it, owns its folder in
+the object store. A compare-and-swap against `seen`, which returns whether it succeeded."""
 ALTER_WISHES: Final = "alter_wishes"
-"""This operation starts or cancels long-running operations, such as decommissioning a broker. An
-item whose `kind` is null cancels those of its broker or partition."""
+"""Starts pending operations, such as decommissioning a broker. An item whose `kind` is null cancels
+those of its broker or partition."""
 RECREATE_LOST: Final = "recreate_lost_partitions"
 LIST_WISHES: Final = "list_wishes"
-"""This lists the pending operations, as `metadata.cluster.reconciling.listing.encode_rows` encodes
-them."""
+"""Returns the pending operations, encoded by `metadata.cluster.reconciling.listing.encode_rows`."""
 SETTLE: Final = "settle_partition"
-"""With this, a partition's leader reports that it has completed a reassignment. It returns null."""
+"""A leader's report that it has completed its partition's reassignment. Returns null."""
 
 
 def _items(validate_only: bool = True, **fields: CborSchema) -> CborTable:
@@ -188,8 +178,8 @@ ARGUMENTS: Final[dict[str, CborSchema]] = {
         replace=BOOL,
     ),
 }
-"""These schemas only check the types of each operation's arguments. The values are validated in
-`metadata.cluster.decisions`, which raises Kafka's errors."""
+"""Only the types of the arguments. `metadata.cluster.decisions` validates their values, and raises
+Kafka's errors."""
 
 BLOCK: Final = tuple_of(first=Int(0), count=Int(1))
 EPOCH: Final = Int(0)

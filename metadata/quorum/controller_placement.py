@@ -46,7 +46,7 @@ class ControllerPlacement:
         self._app = app
         self._transfers = TransferBackoff(reactor)
         self._missed: set[int] = set()
-        """These brokers were not connected at the last check."""
+        """The brokers that were not connected at the last check."""
         rpc.serve(HEARD, ANYTHING, self._serve)
 
     def start(self) -> None:

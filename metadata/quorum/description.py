@@ -57,7 +57,7 @@ class QuorumView(NamedTuple):
     """Index of the last committed entry."""
     voters: tuple[QuorumMember, ...]
     observers: tuple[QuorumMember, ...]
-    """These brokers follow the metadata log without a vote."""
+    """The brokers that follow the metadata log without a vote."""
 
 
 _NODE = Int(0, 2**31 - 1)
@@ -85,7 +85,7 @@ QUORUM = Struct(
         ("observers", _MEMBERS),
     ),
 )
-"""This is the schema of the response to DESCRIBE_QUORUM."""
+"""The response to DESCRIBE_QUORUM."""
 
 
 class QuorumDescriber:

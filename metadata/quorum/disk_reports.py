@@ -77,8 +77,8 @@ class KnownDisks:
         self._rpc = rpc
         self._answering: Mapping[int, DiskState] = {}
         self.full = frozenset[int]()
-        """These brokers' disks are full, so they get no new replicas. A broker that stops
-        responding stays in the set."""
+        """The brokers with full disks, which get no new replicas. One that stops responding stays
+        in the set."""
 
     def update(self, disks: Mapping[int, DiskState]) -> None:
         """Record the disks of the brokers that have responded to the latest request."""

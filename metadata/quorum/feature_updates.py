@@ -16,8 +16,8 @@ from raftlog.cbor_schema import ANYTHING, Items
 from raftlog.types import ReplicaId
 
 SUPPORTED_FEATURES: Final = "supported_features"
-"""This is the name of the internal RPC with which the controller asks a broker which feature levels
-it supports. Old releases, which support only feature level 1, do not implement this RPC."""
+"""The controller's question which feature levels a broker supports. Releases of feature level 1 do
+not serve it."""
 TIMEOUT_US: Final = 1_000_000
 _FEATURES: Final = Items(FEATURE, high=64)
 

@@ -73,12 +73,11 @@ class MetadataSource:
         self._app = app
         self._polls: dict[int, _PendingFetch] = {}
         self._armed: dict[int, None] = {}
-        """These are the indexes of the metadata log for which a `when_applied` callback is already
-        registered. The callback completes the fetches that wait for that entry."""
+        """The log indexes that already have a `when_applied` callback, which completes the fetches
+        that wait for that entry."""
         self._kept: _EncodedImage | None = None
         self.asked: dict[ReplicaId, LastFetch] = {}
-        """This has each broker's last fetch. Unregistered brokers are dropped whenever a new one is
-        added."""
+        """Unregistered brokers are dropped whenever a new one is added."""
         app.watch_leadership(lambda state: self._answer_all())
         rpc.serve(FETCH, _FETCH, self._fetch)
         rpc.serve(SNAPSHOT, _SNAPSHOT, self._snapshot)

@@ -10,10 +10,9 @@ from raftlog.disk.properties import Properties
 from raftlog.types import METADATA_GROUP, Configuration
 
 STORE_GROUP: Final = 2**63 - 1
-"""This is the Raft group id of the embedded key-value store. Partitions' ids count up from 1."""
+"""The Raft group of the key-value store. Partitions' groups count up from 1."""
 STATE_DIRECTORIES: Final[Mapping[int, str]] = {METADATA_GROUP: "metadata", STORE_GROUP: "store"}
-"""This maps the Raft group ids of the metadata and of the key-value store to the directories of
-their logs. The directory's name is also shown as the group's name."""
+"""The directory of each group's log, which is also shown as the group's name."""
 METADATA_DIRECTORY: Final = STATE_DIRECTORIES[METADATA_GROUP]
 
 

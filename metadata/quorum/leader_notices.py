@@ -38,24 +38,21 @@ from raftlog.types import ReplicaId
 
 TOPIC = "leaders"
 RESIGNED = "leaders_resigned"
-"""This message type tells other brokers that partitions' leaders have resigned. It is separate from
-the one for new leaders, because earlier releases would reject a leader id of -1 (NOBODY) as
-malformed."""
+"""The notice of leaders that have resigned. It is separate from TOPIC, because earlier releases
+would reject a leader id of -1 (NOBODY) as malformed."""
 OUT_OF_SYNC = "out_of_sync"
-"""This notice lists lagging followers. It is sent before the leaders, so that no new leader appears
+"""The notice of lagging followers. It is sent before the leaders, so that no new leader appears
 with a full ISR. Earlier releases ignore it."""
 OWN_ONLY = "leaders_own"
 RELAYS = 4
 BATCH_US = 5_000
 EARLY_GROUPS_MAX = 100_000
-"""A broker may hear of a partition's leader before the partition appears in its own metadata. It
-keeps at most about this many such early rows in its leader table."""
+"""About how many rows are kept for partitions that this broker's metadata does not have yet."""
 _Body = list[list[object]]
 
 
 class LeaderNotices:
-    """Owns the table of the partitions' leaders, and exchanges its changes with the other
-    brokers."""
+    """Owns the table of the partitions' leaders, and exchanges its changes with the peers."""
 
     def __init__(
         self, reactor: Reactor, rpc: Rpc, me: ReplicaId, image: Callable[[], MetadataImage]
@@ -67,11 +64,9 @@ class LeaderNotices:
         self._image = image
         self._sent: dict[int, int] = {}
         self._get_own_only: set[int] = set()
-        """These peers have asked this broker to send only the partitions that it leads itself, and
-        not to forward what it hears of other leaders."""
+        """The peers that have asked this broker not to forward other leaders' rows."""
         self._send_own_only: set[int] = set()
-        """This broker has asked these peers to send only the partitions that they lead themselves,
-        and not to forward what they hear of other leaders."""
+        """The peers that this broker has asked not to forward other leaders' rows."""
         self._pushes = PeriodicTask(reactor, "notices of leaders", self._push)
         rpc.listen(TOPIC, ROWS, self._receive)
         rpc.listen(RESIGNED, ROWS, self._receive)
@@ -83,11 +78,10 @@ class LeaderNotices:
         self._watchers.append(watcher)
 
     def local(self, group: int, term: int, leads: bool) -> None:
-        """Record that this broker has become the leader of Raft group `group` in `term` or, if
-        `leads` is false, that it has resigned without a known successor. The other brokers are
-        notified.
+        """Announce that this broker leads `group` in `term`, or has resigned.
 
-        Followers that were outside the ISR under the previous leader stay outside it.
+        A resignation is only reported if no successor is known. Followers that were outside the ISR
+        under the previous leader stay outside it.
         """
         behind = tuple([node for node in self.table.out_of_sync(group) if node != self._me.node])
         if self.table.update(group, term, self._me.node if leads else NOBODY):
@@ -95,21 +89,19 @@ class LeaderNotices:
             self._changed()
 
     def local_out_of_sync(self, group: int, term: int, nodes: tuple[int, ...]) -> None:
-        """Record which followers are outside the ISR of a partition that this broker leads, and
-        notify the other brokers if that has changed."""
+        """Announce which followers are outside the ISR of a partition that this broker leads."""
         if self.table.set_out_of_sync(group, term, nodes):
             self._schedule()
 
     def connected(self, node: int) -> None:
-        """Start sending the partitions' leaders to a newly connected broker: first the whole leader
-        table, and then its changes."""
+        """Send a newly connected broker the whole table, and from then on its changes."""
         self._sent[node] = 0
         self._send_own_only.discard(node)
         self._choose_relays()
         self._schedule()
 
     def disconnected(self, node: int) -> None:
-        """Stop sending changes of leaders to a broker that has disconnected."""
+        """Forget a disconnected broker, and replace it if it was a relay."""
         self._sent.pop(node, None)
         self._get_own_only.discard(node)
         self._send_own_only.discard(node)
@@ -174,10 +166,9 @@ class LeaderNotices:
                 self._schedule()
 
     def _notices(self, version: int, own_only: bool) -> tuple[LeaderDelta, dict[str, _Body]]:
-        """Build the messages for a peer that knows the leader table up to `version`.
+        """Return the table's changes since `version`, and their notices' bodies by type.
 
-        Return the changes since that version, and the message bodies by message type. With
-        `own_only`, partitions that other brokers lead are left out.
+        With `own_only`, the bodies leave out partitions that other brokers lead.
         """
         delta, me = self.table.since(version), self._me.node
         led = [row for row in delta.rows if (row.node == me if own_only else row.node != NOBODY)]

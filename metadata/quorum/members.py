@@ -53,8 +53,8 @@ class QuorumMembers:
         )
         self._waiting: list[_Wait] = []
         self._first: tuple[int, ...] = ()
-        """These are the node ids that voted in the metadata quorum when this broker became the
-        controller. They count as the wanted voters until the metadata log records some."""
+        """The voters when this broker became the controller. They count as the wanted voters until
+        the metadata log records some."""
         replica.watch(self._image_changed)
 
     def start(self) -> None:

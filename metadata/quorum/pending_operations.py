@@ -64,8 +64,8 @@ class PendingOperations:
         self._version = _NEVER_CHANGED
         self._led_term = self._led_since_us = 0
         self.learned = 0
-        """This counts how often another broker has sent a newer list of pending operations. The
-        controller plans its moves of replicas again when the count changes."""
+        """How often another broker has sent a newer list of pending operations. The reconciler
+        plans again when this changes."""
         rpc.listen(NOTICE, _COPY, self._heard)
 
     @property

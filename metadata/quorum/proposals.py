@@ -44,7 +44,7 @@ class Proposals:
         self._app = app
         self._pipeline = Pipeline(app.image)
         self._under_way: list[_Told] | None = None
-        """These callbacks wait for the last proposed entry to commit. It is None if no entry is
+        """The callbacks that wait for the last proposed entry to commit; None if none is
         pending."""
 
     @property

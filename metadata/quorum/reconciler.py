@@ -49,16 +49,15 @@ LOOK_US = 1_000_000
 SOON_US = 50_000
 """A plan begins this long after a change, so that several changes share one plan."""
 PARTITIONS_PER_PAUSE = 2_000
-"""Planning the moves of replicas examines every partition, so larger clusters plan less often: the
-pause between plans is multiplied by `1 + partitions // PARTITIONS_PER_PAUSE`."""
+"""A plan examines every partition, so larger clusters plan less often: the pause between plans is
+multiplied by `1 + partitions // PARTITIONS_PER_PAUSE`."""
 STUCK_US = 3_000_000
 """A problem becomes a warning after this long. Shorter ones come with every election."""
 WARNINGS_MAX = 20
 
 
 class Reconciler:
-    """Plans and proposes moves of replicas and votes. Every broker has a reconciler, but only the
-    controller's acts."""
+    """Plans and proposes moves of replicas and votes, while this broker is the controller."""
 
     def __init__(
         self,
@@ -71,11 +70,9 @@ class Reconciler:
         hears: Callable[[ReplicaId], bool],
         restart_us: int,
     ) -> None:
-        """Set up the planning of replica moves, which starts when this broker becomes the
-        controller.
+        """`restart_us` is how long a broker's restart may take.
 
-        `restart_us` is how long a broker's restart may take. If the destination of a move has been
-        fenced for longer, another broker is chosen.
+        If the destination of a move has been fenced for longer, another broker is chosen.
         """
         self._reactor = reactor
         self._rpc = rpc
@@ -88,14 +85,13 @@ class Reconciler:
         self._is_active = False
         self._planning: Task | None = None
         self._news = Wakeup(reactor)
-        """This event wakes the task that plans the moves of replicas. It is set when the metadata
-        or the brokers' disks have changed since the last plan began."""
+        """Set when the metadata or the brokers' disks have changed since the last plan began."""
         self._may_be_uneven = False
         self._usable: dict[int, int] = {}
-        """This has the percentage of each broker's disk that automatic balancing may use."""
+        """The percentage of each broker's disk that automatic balancing may use."""
         self._signs: object = None
-        """This is a summary of the last poll of the brokers' disks, such as which are full or have
-        offline replicas. When it changes, the moves of replicas are planned again."""
+        """A summary of the last poll, such as which disks are full or have offline replicas. A
+        change causes a new plan."""
         self._history = ReconcilerHistory()
         self._plan: ReconcilerPlan | None = None
         self._problems = Durations[tuple[str, str]]()
@@ -105,8 +101,7 @@ class Reconciler:
         app.watch_leadership(self._leadership)
 
     def stuck(self) -> dict[str, str]:
-        """Return warnings about partition moves and broker operations (such as decommissions) that
-        have been stuck for STUCK_US.
+        """Return warnings about moves and pending operations that have been stuck for STUCK_US.
 
         Each key is a warning's text, and its value is the topic that the text names, or "". The
         result is empty except on the controller.
@@ -114,16 +109,17 @@ class Reconciler:
         return dict(sorted(self._problems.at_least(STUCK_US, self._reactor.now_us())))
 
     def incomplete(self) -> dict[str, str]:
-        """Return a warning for each partition with fewer replicas than wanted, mapped to its topic.
-        Only the controller has any, and at most WARNINGS_MAX."""
+        """Return a warning for each partition with too few replicas, mapped to its topic.
+
+        Only the controller has any, and at most WARNINGS_MAX.
+        """
         found = (
             too_few_replicas(self._controller.pending_operations.image) if self._is_active else ()
         )
         return dict(islice(found, WARNINGS_MAX))
 
     def connected(self, node: int) -> None:
-        """Send a newly connected broker the pending operations (such as decommissions) that are
-        only kept in memory. It has lost them if it restarted."""
+        """Send a peer the pending operations that are only in memory, which a restart loses."""
         self._controller.pending_operations.inform(node)
 
     # --- operators
@@ -167,11 +163,10 @@ class Reconciler:
             self._news.set()
 
     def _note_settings(self) -> bool:
-        """Record which brokers and how much disk space automatic balancing may use, and return
-        whether that has grown: balancing was enabled, a broker stopped draining, or the disk limit
-        rose.
+        """Record the brokers and disk space that balancing may use; return whether they grew.
 
-        Only then is the cluster balanced again. Other changes of settings are no reason to undo
+        They grow when balancing is enabled, a broker stops draining, or the disk limit rises. Only
+        then is the cluster balanced again. Other changes of settings are no reason to undo
         operators' reassignments.
         """
         image, settings = self._app.image, self._settings()
@@ -226,8 +221,6 @@ class Reconciler:
     # --- planning
 
     def _restart(self) -> None:
-        """Discard the last plan of replica moves, and cancel the task that is planning. If this
-        broker is the controller, start a new task."""
         if self._planning is not None:
             self._planning.cancel()
         self._plan = None
@@ -244,11 +237,7 @@ class Reconciler:
         return pause_us * (1 + len(self._app.image.groups) // PARTITIONS_PER_PAUSE)
 
     async def _reconcile(self) -> bool:
-        """Plan the next moves of replicas and voters, and commit them to the metadata log.
-
-        Return True if work remains, so that the caller must plan again even if nothing in the
-        cluster changes.
-        """
+        """Make and commit one plan. Return whether another is needed even if nothing changes."""
         if not self._may_have_work(self._controller.pending_operations.image):
             self._plan, self._problems = None, Durations()
             return False
@@ -283,8 +272,7 @@ class Reconciler:
         return result
 
     async def _make_plan(self, image: MetadataImage) -> ReconcilerPlan:
-        """Collect the brokers' reports on their disks and replicas, and compute the next moves of
-        replicas and voters from them in a worker thread."""
+        """Collect the brokers' reports, and compute the plan from them on a thread."""
         ask = partial(collect, self._rpc, self._heard(), self._app.applied)
         reports, earlier = await Call[tuple[Mapping[int, BrokerReport], frozenset[int]]](
             lambda done: ask(lambda reports, earlier: done((reports, earlier)))

@@ -1,4 +1,4 @@
-"""This broker's replica of the metadata log, and the image that it builds.
+"""A broker's replica of the metadata log, and the image that it builds.
 
 Every broker has one. Voters elect the controller among them; the others are learners, which have
 the same log without a vote (`metadata.quorum.members`).
@@ -16,10 +16,8 @@ from raftlog.engine import Engine, MachineReplica
 from raftlog.types import Entry, EntryKind, HardState
 
 SNAPSHOT_ENTRIES = 5_000
-"""A new snapshot is taken after this many entries."""
 SNAPSHOT_BYTES = 20 * 1024 * 1024
-"""A new snapshot is taken after this many bytes of entries
-(metadata.log.max.record.bytes.between.snapshots)."""
+"""The default of `metadata.log.max.record.bytes.between.snapshots`."""
 _READ_BYTES = 1024 * 1024
 
 
@@ -45,11 +43,10 @@ class MetadataReplica(MachineReplica[ImageDelta]):
         self.before_command = self._note_level
 
     def start(self, engine: Engine, group_id: int, hard_state: HardState) -> None:
-        """Start this replica of the metadata log.
+        """Start, after telling `before_level` the levels that stored but unapplied entries set.
 
-        First, pass each feature level that a stored but unapplied entry sets to the `before_level`
-        callback. The callback must hear of them now, because without a majority those entries might
-        never be applied here.
+        It must hear of them now, because without a majority those entries might never be applied
+        here.
         """
         for entries in self.unapplied():
             for entry in entries:
@@ -58,8 +55,7 @@ class MetadataReplica(MachineReplica[ImageDelta]):
         super().start(engine, group_id, hard_state)
 
     def unapplied(self) -> Iterator[list[Entry]]:
-        """Yield the entries that the image does not have yet, in batches. This blocks on the
-        disk."""
+        """Yield the entries that the image does not have yet, in batches. Blocks on the disk."""
         index, last = self.applied + 1, self.log.last().index
         while index <= last:
             entries = self.log.read(index, last + 1, _READ_BYTES)
@@ -67,11 +63,10 @@ class MetadataReplica(MachineReplica[ImageDelta]):
             yield entries
 
     def before_level(self, callback: Callable[[int], None]) -> None:
-        """Register a callback that is called with a feature level before an entry or snapshot with
-        that level is stored. At startup, it also gets the levels that are already stored.
+        """Call `callback(level)` before an entry or snapshot of that feature level is stored.
 
-        The broker uses this to mark its data directory, so that releases that cannot read the
-        level's formats refuse to open it.
+        At startup, it also gets the levels that are already stored. The broker uses this to mark
+        its data directory, so that releases that cannot read the level's formats refuse to open it.
         """
         self.machine.before_level = callback
 
@@ -81,8 +76,7 @@ class MetadataReplica(MachineReplica[ImageDelta]):
 
     @property
     def image(self) -> MetadataImage:
-        """Return the newest committed metadata that this broker has applied, as an immutable
-        value."""
+        """The newest committed metadata that this broker has applied. It is immutable."""
         return self.machine.image
 
     def watch(self, watcher: Watcher) -> None:
@@ -98,7 +92,6 @@ class MetadataReplica(MachineReplica[ImageDelta]):
         return snapshot_parts(self.image, self.log.position(self.applied))
 
     def offline(self, reason: str) -> None:
-        """Take this replica of the metadata log out of service because it is damaged. The broker's
-        `on_offline` callback gets the reason first."""
+        """Tell `on_offline` the reason, and then take the damaged replica out of service."""
         self._on_offline(reason)
         super().offline(reason)

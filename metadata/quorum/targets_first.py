@@ -33,9 +33,8 @@ class TargetsFirst:
         for name, target in self._targets.items():
             delay_topics.setdefault(target, []).append(name)
         self._waiting: dict[str, list[Callable[[], None]]] = {}
-        """This maps the name of a topic in the request to the callbacks that create the delay
-        topics which deliver to it. Delay topics whose targets form a cycle do not wait, and are
-        refused."""
+        """By target topic, the callbacks that create its delay topics. Delay topics whose targets
+        form a cycle do not wait, and are refused."""
         reached = [
             name for name, target in self._targets.items() if not target or target not in configs
         ]

@@ -48,8 +48,8 @@ class _Wait:
 
     def __init__(self, on_answer: OnAnswer) -> None:
         self.missing: list[Partition] | None = None
-        """These are the requested topics' partitions for which no leader is known yet. It is None
-        until this broker has applied the metadata log's entry that created the topics."""
+        """The requested topics' partitions that have no known leader yet; None until this broker
+        has applied the entry that created the topics."""
         self.on_answer = on_answer
         self.timer: Timer
         self.forget: Callable[[], None] = lambda: None
@@ -88,8 +88,7 @@ class TopicVisibility:
         self._looks = PeriodicTask(reactor, "visibility of topics", self._look)
         self._has_caught_up, self._was_current = has_caught_up, False
         self._new: dict[str, tuple[int, list[Partition]]] = {}
-        """This maps each new topic to the time until which it is hidden, and its leaderless
-        partitions."""
+        """For each new topic, the time until which it is hidden, and its leaderless partitions."""
         app.watch(self._image_changed)
         leader_notices.watch(self._look_soon)
         rpc.serve(LEADERS_KNOWN, _ARGUMENTS, self._serve)
