@@ -140,17 +140,16 @@ class BrokerHost:
     fail: Fail
     file_limits: FileLimits
     capacity: Capacity | None = None
-    """This says how many partition replicas the broker has memory for. None means that there is no
-    limit."""
+    """How many replicas the broker has memory for; None for no limit."""
     budget_bytes: int = sys.maxsize
     """Unsent responses may use at most this much memory, and waiting Fetch requests as much
     again."""
     run_syncs: RunAll = in_order
-    """This runs the syncs of the write-ahead log and of the segments that it refers to, in parallel
-    if it can."""
+    """Runs the syncs of the write-ahead log and of the segments that it refers to, in parallel if
+    it can."""
     run_checkpoints: RunAll = in_order
-    """This function runs the fsyncs that make partition logs durable for a checkpoint, in parallel
-    if it can. It uses other threads than those that sync the write-ahead log."""
+    """Runs a checkpoint's syncs of partition logs, in parallel if it can, and on other threads than
+    those that sync the write-ahead log."""
 
 
 class Broker:
@@ -449,8 +448,7 @@ class Broker:
 
     @property
     def store(self) -> StoreMember | None:
-        """This broker's member of the embedded key-value store, or None if it has neither a replica
-        of the store nor a listener for it."""
+        """The key-value store's member here; None without a replica of it or a listener for it."""
         return self.store_copy.member
 
     @property

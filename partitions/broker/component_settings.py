@@ -1,5 +1,4 @@
-"""Converts the broker's configuration into the settings objects that its parts take, such as Raft's
-timeouts and the limits of log compaction."""
+"""Converts the broker's configuration into the settings objects that its components take."""
 
 from __future__ import annotations
 
@@ -21,14 +20,12 @@ VOTERS = "controller.quorum.voters"
 
 
 def live_static(settings: BrokerSettings, properties: Properties) -> dict[str, str]:
-    """Return the static settings of a running broker, with the quorum's voters from its data
-    directory instead of its configuration file."""
+    """Return the static settings, with the quorum's voters as the data directory has them."""
     return {**settings.static, VOTERS: ",".join(map(str, properties.voters))}
 
 
 def timing(settings: BrokerSettings) -> Timing:
-    """Return the timeouts and flow-control limits of all Raft groups, from the `raft.*`
-    settings."""
+    """Return the timeouts and flow-control limits that all Raft groups share."""
     return Timing(
         heartbeat_us=settings.integer("raft.heartbeat.interval.ms") * 1000,
         election_min_us=settings.integer("raft.election.timeout.min.ms") * 1000,
@@ -47,8 +44,7 @@ def timing(settings: BrokerSettings) -> Timing:
 
 
 def replica_settings(settings: BrokerSettings, live: LiveSettings) -> ReplicaSettings:
-    """Return the settings of the partitions' replicas, with the current values of dynamic
-    settings."""
+    """Return the replicas' settings, with the current values of dynamic ones."""
     rebalance_s = live.integer("leader.imbalance.check.interval.seconds")
     return ReplicaSettings(
         settings.text("log.dirs"),
@@ -85,8 +81,7 @@ def compaction_settings(settings: BrokerSettings, live: LiveSettings) -> Compact
 
 
 def quota_windows(live: LiveSettings) -> QuotaWindows:
-    """Return for how long a client can save up unused quota for a burst: `quota.window.num` times
-    `quota.window.size.seconds`, and the same product for the controller mutation quota."""
+    """Return for how long a client can save up unused quota for a burst."""
     clients_s = live.integer("quota.window.num") * live.integer("quota.window.size.seconds")
     prefix = "controller.quota.window"
     controller_s = live.integer(f"{prefix}.num") * live.integer(f"{prefix}.size.seconds")
@@ -94,8 +89,7 @@ def quota_windows(live: LiveSettings) -> QuotaWindows:
 
 
 def topic_defaults(live: LiveSettings) -> TopicDefaults:
-    """Return the current default numbers of partitions and replicas, with which the controller
-    creates topics."""
+    """Return the current default numbers of partitions and replicas of a new topic."""
     return TopicDefaults(live.integer("num.partitions"), live.integer("default.replication.factor"))
 
 

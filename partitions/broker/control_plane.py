@@ -38,7 +38,7 @@ class Addresses(NamedTuple):
     """The addresses of this broker's listeners, once bound."""
 
     listeners: tuple[AdvertisedListener, ...]
-    """These are the advertised addresses for clients, in the order of the settings."""
+    """The advertised addresses for clients, in the order of the settings."""
     peer_host: str
     peer_port: int
 

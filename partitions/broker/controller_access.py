@@ -40,9 +40,9 @@ FORMER_CONTROLLER = (
 
 
 USE_MUTATIONS = "use_mutation_quota"
-"""This names the RPC that charges created or deleted partitions to a client's mutation quota on the
-controller. It takes [user, client id, partitions of each topic, strict], and returns how many
-topics are allowed and how long to throttle the client."""
+"""Charges created or deleted partitions to a client's mutation quota on the controller. Takes
+[user, client id, partitions of each topic, strict], and returns how many topics are allowed and how
+long to throttle the client."""
 ALLOWED = tuple_of(topics=Int(0), wait_us=Int(0))
 
 

@@ -14,25 +14,22 @@ from partitions.storage.readers.pool import THREADS_MAX
 from raftlog.errors import Misconfigured
 
 RESERVE = 24
-"""This many file descriptors are held in reserve for the moment when the system has none left."""
+"""For the moment when the system has no descriptor left."""
 PROCESS = 24
-"""This many file descriptors are set aside for the standard streams, the event loop, the data
-directory's lock file, listening sockets, and brief uses such as Python imports, reading
-certificates and DNS lookups."""
+"""For the standard streams, the event loop, the data directory's lock file, listening sockets, and
+brief uses such as Python imports, reading certificates and DNS lookups."""
 STORAGE = 40
-"""This many file descriptors serve the write-ahead log, the metadata log, and files and directories
-that are open for one call."""
+"""For the write-ahead log, the metadata log, and files and directories that are open for one
+call."""
 STORE = 16
-"""This many file descriptors serve the log of the embedded key-value store."""
+"""For the log of the key-value store."""
 ADMIN = 17
-"""This many file descriptors are set aside for connections to the HTTP admin port. That is one more
-than it keeps open, because a new connection is accepted before the oldest is closed."""
+"""For connections to the HTTP admin port: one more than it keeps open, because a new connection is
+accepted before the oldest is closed."""
 AUTHENTICATION = 16
-"""This many file descriptors serve the connections of the threads that verify clients'
-credentials."""
+"""For the connections of the threads that verify clients' credentials."""
 OBJECT_STORE = 80
-"""This many file descriptors serve the object store's connections or files, at the default numbers
-of threads."""
+"""For the object store's connections or files, at the default numbers of threads."""
 PER_LISTENER = 3
 PER_PEER = 4
 """Each other broker needs two connections, and two more while those are being replaced."""

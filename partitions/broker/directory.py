@@ -71,10 +71,10 @@ class PeerAddresses:
         self._voters = {voter.node: join(voter.host, voter.port) for voter in settings.voters}
         self._configured = {normal(each) for each in (*self._bootstrap, *self._voters.values())}
         self._former = read_addresses(fs, FORMER_NAME)
-        """These are brokers' former addresses, by broker id: each is still in this broker's
-        settings, and its broker had registered with it before it moved. Only such addresses are
-        known to be outdated. Any other mismatch between settings and a registration may just be a
-        second name of the same machine."""
+        """By broker id, addresses that are still in this broker's settings, and with which their
+        brokers had registered before they moved. Only these are known to be outdated. Any other
+        mismatch between settings and a registration may just be a second name of the same
+        machine."""
 
     def to_search(self) -> list[str]:
         """Return the addresses from the settings to try while no peer is connected, since all peers

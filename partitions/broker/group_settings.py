@@ -1,5 +1,4 @@
-"""Builds the group coordinators' settings, including those that a single consumer, share or streams
-group overrides."""
+"""Builds the group coordinators' settings, including those that a single group overrides."""
 
 from __future__ import annotations
 
@@ -25,7 +24,7 @@ from partitions.coordinators.groups.share.share_partition import ShareLimits
 
 Made = TypeVar("Made")
 Value = Callable[[str], Any]
-"""A function of this type returns the effective value of a group's setting, given its name."""
+"""Returns the effective value of a group's setting, given its name."""
 
 
 class _Kept(NamedTuple, Generic[Made]):
@@ -35,8 +34,7 @@ class _Kept(NamedTuple, Generic[Made]):
 
 
 class OwnSettings(Generic[Made]):
-    """Caches, for each consumer, share or streams group that overrides settings, the object that a
-    function `make` builds from the group's effective settings.
+    """Caches what `make` builds from the effective settings of each group that overrides some.
 
     That object is built again when the group's or the broker's settings have changed. Comparing by
     identity is enough, because a new metadata image reuses the mappings that have not changed.
@@ -54,9 +52,7 @@ class OwnSettings(Generic[Made]):
         self._kept: dict[str, _Kept[Made]] = {}
 
     def of(self, group_id: str) -> Made | None:
-        """Return what the constructor's `make` builds from the effective settings of this
-        consumer, share or streams group. The result is cached. It is None if the group overrides
-        no setting."""
+        """Return what `make` builds for this group, or None if the group overrides no setting."""
         own = self._image().config(ConfigResource(ConfigResourceType.GROUP, group_id))
         if not own:
             return None
@@ -74,8 +70,7 @@ def _same(some: tuple[object, ...], others: tuple[object, ...]) -> bool:
 
 
 def share_rules(value: Value) -> GroupRules:
-    """Collect a share group's settings, such as its delivery count limit and lock duration, into a
-    `GroupRules`. `value(name)` returns a setting's effective value for that group."""
+    """Return the rules that follow from a share group's effective settings."""
     dead_letters = value("errors.deadletterqueue.topic.name")
     limits = ShareLimits(
         value("share.partition.max.record.locks"),
@@ -105,8 +100,7 @@ def _sharing(value: Value) -> Sharing:
 def coordinator_settings(
     live: LiveSettings, image: Callable[[], MetadataImage]
 ) -> CoordinatorSettings:
-    """Build the group coordinators' settings. Changing them needs a restart, except for the
-    overrides of single groups."""
+    """Build the coordinators' settings. Only single groups' overrides change without a restart."""
 
     def times(kind: str) -> Callable[[str], GroupTimeouts | None]:
         def make(value: Value) -> GroupTimeouts:

@@ -35,12 +35,12 @@ class LeadershipLog:
         self._node = node
         self._table: LeaderTable = leader_notices.table
         self._led: dict[int, int] = {}
-        """This maps each Raft group that this broker led at the last log line to its term."""
+        """The term of each Raft group that this broker led at the last log line."""
         self._version = 0
         """The leader table had this version at the last log line."""
         self._gathering = PeriodicTask(reactor, "log of leaderships", self._tell_leaderships)
         self._controller: tuple[int, int] | None = None
-        """This is the (broker id, term) of the controller that was last seen."""
+        """The broker id and term of the controller that was last seen."""
         self._missed: Timer | None = None
         self._lacking = False
         leader_notices.watch(self._leaders_changed)

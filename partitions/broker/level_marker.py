@@ -28,8 +28,8 @@ from raftlog.types import ReplicaId
 log = structlog.get_logger()
 
 TOPIC: Final = "directory_version"
-"""This names the message in which a broker tells its peers the `format.version` of its data
-directory. Releases of feature level 7 and below ignore it."""
+"""The notice in which a broker tells its peers the `format.version` of its data directory. Releases
+of feature level 7 and below ignore it."""
 
 
 class BrokerLevelMarker:
@@ -41,8 +41,8 @@ class BrokerLevelMarker:
         self._engine = engine
         self._version = properties.format_version if properties.upgraded else 0
         self.is_opening = True
-        """This is true while the broker replays its logs at startup. `use` is then only called with
-        feature levels that the data directory has had before."""
+        """True while the broker replays its logs at startup. `use` then only gets feature levels
+        that the data directory has had before."""
         self._waiting: list[tuple[int, Callable[[], None]]] = []
         rpc.listen(TOPIC, Int(UPGRADED_VERSION), self._receive)
 

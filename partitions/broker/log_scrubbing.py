@@ -48,8 +48,8 @@ class Position(NamedTuple):
     restarts."""
 
     group: int = 0
-    """This is the id of the Raft group whose replica is being checked for corrupt data. Replicas
-    are checked in the order of these ids. The value is 0 while no check is under way."""
+    """The Raft group whose replica is being checked, or 0 while no check is under way. Replicas are
+    checked in the order of these ids."""
     offset: int = 0
     began_ms: int = 0
     """The current or last check of all replicas for corrupt data began at this wall-clock time."""
@@ -96,8 +96,7 @@ class BrokerScrub:
         round. The next one is at the end of the list."""
         self._current: tuple[PartitionReplica, LogScrub] | None = None
         self._task = PeriodicTask(reactor, "scrub", self._step)
-        """This task checks the next chunk of a log for corrupt data. It is not scheduled before
-        `start`, nor while a disk read is in flight."""
+        """Not scheduled before `start`, nor while a disk read is in flight."""
         self._saved_us = 0
         self._is_saving = False
 

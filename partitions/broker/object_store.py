@@ -89,7 +89,7 @@ class ClusterObjectStore:
         open_object_store: OpenObjectStore,
     ) -> None:
         self.requests = Counter(dict.fromkeys(("copy", "delete", "get", "list", "put"), 0))
-        """This counts the requests to the object store since the broker started, by kind."""
+        """The requests since the broker started, by kind."""
         self._reactor = reactor
         self._live = live
         self._open_store = open_object_store

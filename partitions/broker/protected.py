@@ -1,5 +1,7 @@
-"""Lists the broker's modules in which an unexpected exception ends the process, because their state
-could be left half changed. `raftlog.boundary` enforces that, and lists the Raft modules itself.
+"""Lists the broker's modules in which an unexpected exception ends the process.
+
+Their state could be left half changed. `raftlog.boundary` enforces this, and lists the Raft modules
+itself.
 
 An exception that passes through a listed module is fatal, unless all the functions that it passes
 there have the decorator `only_reads`. So forgetting that decorator errs on the safe side.
@@ -12,8 +14,7 @@ from raftlog.boundary import Boundary
 
 
 def protect_state(boundary: Boundary) -> None:
-    """Register the modules in which an unexpected exception ends the process, because it could
-    leave their state half changed."""
+    """Tell `boundary` the protected modules, and that a KafkaError is deliberate."""
     boundary.deliberate(KafkaError)
     # The logs of partitions.
     boundary.protect("partitions.storage.log")

@@ -91,12 +91,10 @@ class BrokerStore:
         self._listens = (settings.store_listener, settings.store_etcd_listener) != (None, None)
         self._has_copy = self._is_asking = False
         self.is_open = False
-        """This is true once the broker has a replica of the key-value store that clients may
-        use."""
+        """Whether the broker has a replica of the store that clients may use."""
         self.on_open: Callable[[], None] = lambda: None
         self.member: StoreMember | None = None
-        """This is the broker's member of the key-value store. It is None unless the broker has a
-        replica of the store, or a listener for it."""
+        """None unless the broker has a replica of the store, or a listener for it."""
         rpc.serve(INVITE, INVITATION, self._invited)
 
     def keeper(self, recovered: Recovered) -> StateMachines:

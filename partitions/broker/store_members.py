@@ -67,8 +67,7 @@ class FollowedVoters:
             reactor, lambda: replica.group, is_current=is_current
         )
         self._answers: dict[_Invitation, bool | None] = {}
-        """This records whether each invited broker takes part in the key-value store. The value is
-        None until it has answered."""
+        """Whether each invited broker takes part in the store; None until it has answered."""
         replica.watch_leadership(lambda state: self._update())
         metadata.watch(self._image_changed)
 

@@ -40,8 +40,7 @@ class TableUpkeep:
         self._reactor = reactor
         self._manager = manager
         self._damaged: dict[str, object] = {}
-        """These damaged index files wait for their repair, by path. The first one is being
-        repaired."""
+        """The damaged index files, by path. The first one is being repaired."""
         self._is_started = False
         self._catalogs = PeriodicTask(reactor, "catalogs", self._check)
 

@@ -1,5 +1,4 @@
-"""Ends the broker's process if its Raft engine, which drives all its Raft groups, is stuck while
-the event loop runs.
+"""Ends the broker's process if its Raft engine is stuck while the event loop runs.
 
 Errors inside the engine end the process anyway (`raftlog.engine.callbacks`). The watchdog is for
 unknown bugs: a broker with a stuck engine still believes that it leads, and would answer reads from
@@ -18,21 +17,18 @@ from collections.abc import Callable
 from raftlog.seams import Reactor
 
 HEARTBEATS_PER_CHECK = 10
-"""The watchdog checks for a stuck Raft engine only once in this many Raft heartbeat intervals,
-because waking the process is most of an idle broker's CPU cost."""
+"""Checks are rare, because waking the process is most of an idle broker's CPU cost."""
 STUCK_CHECKS = 2
-"""The broker's Raft engine counts as stuck after the watchdog has found no progress this many times
-in a row. Once is too few, because in a delayed event loop the watchdog may run just before the
-engine."""
+"""Checks in a row without progress after which the engine counts as stuck. One is too few, because
+in a delayed event loop the watchdog may run just before the engine."""
 END_CHECKS = 3
-"""The watchdog ends the process after this many checks in which the Raft engine has made no
-progress, 3 s by default. Waiting that long is safe: a stuck leader stops answering reads much
-earlier, because it needs recent contact with a majority, or has to confirm its leadership."""
+"""Checks in a row without progress after which the process ends, 3 s by default. Waiting that long
+is safe: a stuck leader stops answering reads much earlier, because it needs recent contact with a
+majority, or has to confirm its leadership."""
 
 
 class Watchdog:
-    """Ends a broker's process if its Raft engine, which drives all its Raft groups, stops making
-    progress. It runs on the event loop."""
+    """Checks the engine's progress on a timer of the event loop."""
 
     def __init__(
         self,
@@ -41,25 +37,22 @@ class Watchdog:
         heartbeat_us: int,
         fail: Callable[[str], None],
     ) -> None:
-        """`turns()` returns a counter that grows while the broker's Raft engine makes progress.
-        `fail(reason)` is called to end the process if it stops growing."""
+        """`turns()` grows while the engine makes progress. `fail(reason)` ends the process."""
         self._reactor = reactor
         self._turns = turns
         self._check_us = HEARTBEATS_PER_CHECK * heartbeat_us
         self._fail = fail
         self._seen = -1
         self.missed = 0
-        """This counts how many times in a row the watchdog has found that the broker's Raft engine
-        made no progress."""
+        """Checks in a row that have found no progress."""
 
     @property
     def is_stuck(self) -> bool:
-        """Whether the broker's Raft engine has made no progress in several of the watchdog's
-        periodic checks. If that lasts, the watchdog ends the process."""
+        """Whether the engine is stuck. If that lasts, the watchdog ends the process."""
         return self.missed >= STUCK_CHECKS
 
     def start(self) -> None:
-        """Start the periodic checks."""
+        """Check now, and schedule the next check."""
         turns = self._turns()
         self.missed = self.missed + 1 if turns == self._seen else 0
         self._seen = turns
