@@ -65,8 +65,8 @@ class HealthWarning(NamedTuple):
     cause: HealthCause
     text: str
     topics: Sequence[str] = ()
-    """These are all topics that the warning's text names. Only a user with DESCRIBE permission on
-    them sees the text."""
+    """All topics that the text names. Only a user with DESCRIBE permission on them sees the
+    text."""
     reworded: Callable[[Callable[[str], bool]], str] | None = None
     """If the warning's text lists topics, this function rebuilds the text for a user who has
     DESCRIBE permission on only some of them. Its argument is a predicate that tells whether the

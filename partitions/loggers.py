@@ -74,4 +74,4 @@ def _caller() -> str:
 
 
 LOGGERS = Loggers()
-"""This one instance holds the log levels of the whole process."""
+"""The log levels of the whole process."""

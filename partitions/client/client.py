@@ -55,7 +55,7 @@ _KEYS_MAX: Final = 5000
 _METADATA_VERSIONS: Final = range(4, 14)
 """Metadata before version 4 is not used, because it cannot turn off automatic topic creation."""
 _NAMED_VERSION: Final = 3
-"""This is the first version of ApiVersions in which the client names its software."""
+"""The first version of ApiVersions in which the client names its software."""
 
 
 class Client:

@@ -17,9 +17,8 @@ class ConfigOwnerType(IntEnum):
     BROKER = 4
     GROUP = 32
     STORED = 100
-    """This resource type is not in Apache Kafka. Brokers of earlier releases take queries and
-    commands about tiered storage, such as listing a folder of the object store, as config requests
-    of this type."""
+    """Not in Apache Kafka. Brokers of earlier releases take queries and commands about tiered
+    storage, such as listing a folder of the object store, as config requests of this type."""
 
 
 class AlterConfigOperation(IntEnum):

@@ -37,8 +37,8 @@ _STATE: Final = tuple_of(
         tuple_of(offset=_NUMBER, due_ms=Int(), reason=Text(2000), stored_at=_NUMBER), 2**20
     ),
 )
-"""This is the format in which a backup stores the delivery state of a delay topic's partition, as
-compressed CBOR: which records are delivered, cancelled, or refused by the target topic."""
+"""A backup's format, in compressed CBOR, for the delivery state of a delay topic's partition: which
+records are delivered, cancelled, or refused by the target topic."""
 
 
 async def describe(

@@ -44,10 +44,10 @@ class ClientError(Exception):
     """A request, or one item of a request, has failed. `str` gives a sentence for the user."""
 
     reason: str
-    """This is the message without the address and the error code, such as the broker's own text."""
+    """The message without the address and the error code, such as the broker's own text."""
     failure: FailureStage = FailureStage.ERROR_CODE
     code: ErrorCode = ErrorCode.NETWORK_EXCEPTION
-    """This is the broker's error code, or the one that Kafka's clients use for this failure."""
+    """The broker's error code, or the one that Kafka's clients use for this failure."""
     address: Address | None = None
     unknown: bool = False
     """If this is set, the request is a write that may have taken effect, or still may."""

@@ -23,7 +23,7 @@ from raftlog.addresses import Address
 from raftlog.types import Buffer
 
 SOURCE: Final = "import.source"
-"""This setting marks a topic as being imported. Its value is any text that names the source."""
+"""The setting that marks a topic as being imported. Its value is any text that names the source."""
 _TOPICS_AT_ONCE: Final = 500
 
 
@@ -32,18 +32,17 @@ class ImportPiece(NamedTuple):
     preserved: all batches at the offsets `offset` to `end` - 1."""
 
     offset: int
-    """This is the first offset of the range to import. It must not be beyond the target partition's
-    end offset."""
+    """The start of the range to import; at most the target partition's end offset."""
     batches: Buffer
-    """These are the record batches to import, in order and with their original offsets. Transaction
-    markers and aborted batches must be left out. Records below `offset` are skipped."""
+    """In order, and with their original offsets. Transaction markers and aborted batches must be
+    left out. Records below `offset` are skipped."""
     end: int
     log_start: int = 0
     """The import advances the target partition's log start offset to this, or to `end` if that is
     lower, which deletes the records before it."""
     topic_id: bytes = bytes(16)
-    """This is the id of the topic to import into, so that a recreated topic of the same name is not
-    written by mistake. All zeros match any topic."""
+    """Keeps a recreated topic of the same name from being written by mistake. All zeros match any
+    topic."""
 
 
 class Filled(NamedTuple):

@@ -12,7 +12,7 @@ from partitions.errors import ErrorCode
 
 FETCH_BYTES: Final = 256 * 1024
 _PRODUCE_VERSIONS: Final = range(3, 13)
-"""These versions of Produce identify a topic by its name, and not by its id."""
+"""The versions that identify a topic by name rather than by id."""
 _FETCH_VERSIONS: Final = range(4, 14)
 
 

@@ -38,7 +38,7 @@ READS: Final = frozenset(
         ApiKey.OFFSET_FOR_LEADER_EPOCH,
     ]
 )
-"""These APIs change nothing, so a failed request never has an unknown outcome."""
+"""APIs that change nothing, so that a failed request never has an unknown outcome."""
 
 
 class RetryPolicy(NamedTuple):
@@ -48,12 +48,11 @@ class RetryPolicy(NamedTuple):
     """No attempt begins later than this many seconds after the first one."""
     backoff_s: float = 0.1
     codes: frozenset[ErrorCode] = TRANSIENT
-    """These error codes are retried. A failed connection or a missing response is
-    NETWORK_EXCEPTION."""
+    """The errors to retry. A failed connection or a missing response is NETWORK_EXCEPTION."""
     wait_for_cluster: bool = False
     """If this is set, the client retries even before it has reached any broker. It is off by
     default, because the usual cause is a mistyped address."""
 
 
 NO_RETRY: Final = RetryPolicy(0)
-"""This policy retries nothing, for callers that have to know the outcome of each request."""
+"""For callers that have to know the outcome of each request."""

@@ -90,7 +90,7 @@ class RoutingTable:
     def __init__(self, bootstrap: Sequence[Address]) -> None:
         self.bootstrap = bootstrap
         self.brokers: dict[int, Address] = {}
-        """These are the brokers of the latest Metadata response, by id."""
+        """From the latest Metadata response, by id."""
         self.topic_ids: dict[str, bytes] = {}
         self.known: dict[Destination, RoutedBroker] = {}
         self._epochs: dict[tuple[bytes, str, int], int] = {}

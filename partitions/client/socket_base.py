@@ -75,8 +75,7 @@ class SocketConnection(ClientConnection):
         self._closed = self._has_responded = False
         self._authentication_ends = math.inf
         self._failure: Exception = ConnectionAbortedError("the connection was closed")
-        """This exception is raised to callers that were waiting to use this connection when it was
-        closed."""
+        """Raised to the callers that were waiting for the connection when it was closed."""
 
     @property
     @abstractmethod

@@ -23,8 +23,7 @@ from raftlog.addresses import Address
 
 ONGOING: Final = "Ongoing"
 OPEN: Final = (ONGOING, "PrepareCommit", "PrepareAbort")
-"""These states count as open. In the two Prepare states the outcome is decided, but not all
-partitions have the marker yet."""
+"""In the two Prepare states the outcome is decided, but not all partitions have the marker yet."""
 _TOPIC: Final = "__transaction_state"
 _IDS_AT_ONCE: Final = 500
 _PARTITIONS_AT_ONCE: Final = 10
@@ -42,7 +41,7 @@ class DescribedTransaction(NamedTuple):
     producer_epoch: int = -1
     timeout_ms: int = -1
     started_ms: int | None = None
-    """This is the open transaction's start in ms since 1970, or None if no transaction is open."""
+    """In ms since 1970; None if no transaction is open."""
     partitions: tuple[TopicPartition, ...] = ()
 
 
@@ -51,13 +50,12 @@ class OpenTransaction(NamedTuple):
 
     partition: TopicPartition
     start_offset: int
-    """This is the offset of the transaction's first record in the partition."""
+    """The offset of the transaction's first record in the partition."""
     producer_id: int
     producer_epoch: int
     coordinator_epoch: int
     last_ms: int
-    """This is the timestamp of the last batch that this open transaction's producer has written to
-    the partition."""
+    """The timestamp of the producer's last batch in the partition."""
 
 
 class Hanging(NamedTuple):
@@ -70,7 +68,7 @@ class Hanging(NamedTuple):
     transaction that is not covered here may be hanging."""
     coordinators: list[int]
     failures: dict[TopicPartition, ClientError]
-    """This maps each partition that could not be searched for hanging transactions to its error."""
+    """The partitions that could not be searched."""
 
 
 # --- at coordinators

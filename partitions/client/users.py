@@ -20,7 +20,7 @@ class Credential(NamedTuple):
 
     user: str
     mechanism: int
-    """This is Kafka's number of the mechanism: 1 for SCRAM-SHA-256, 2 for SCRAM-SHA-512."""
+    """1 for SCRAM-SHA-256, 2 for SCRAM-SHA-512, as in Kafka's protocol."""
     iterations: int
     salt: bytes
     stored_key: bytes

@@ -22,9 +22,8 @@ from partitions.registry.writer import RegistryChange
 LATEST: Final = -1
 MODES: Final = ("READWRITE", "READONLY", "READONLY_OVERRIDE", "IMPORT")
 _ALWAYS_SET: Final = (None, names.joined(names.GLOBAL))
-"""These two scopes, the whole registry (None) and the global context, always report a config and a
-mode: the one in effect, if none was set explicitly. Any other subject reports only what was set on
-it."""
+"""The whole registry (None) and the global context always report a config and a mode: the one in
+effect, if none was set. Any other subject reports only what was set on it."""
 
 
 def versions_of(

@@ -41,8 +41,8 @@ class SchemaDraft(NamedTuple):
     """A schema as a client submits it to the registry, before it is parsed."""
 
     text: str
-    """This is the submitted schema's text. If it is empty, the subject's latest schema is reused,
-    which lets a client change only the metadata."""
+    """If empty, the subject's latest schema is reused, so that a client can change only the
+    metadata."""
     type: str = "AVRO"
     references: tuple[SchemaReference, ...] = ()
     metadata: Metadata | None = None
@@ -50,9 +50,8 @@ class SchemaDraft(NamedTuple):
     """In IMPORT mode, the client gives the id that the schema must get. With -1, the registry
     chooses the id."""
     version: int = 0
-    """This is the version number that the client requests for the schema, or 0 to let the registry
-    choose. With LATEST, the schema gets the next number, unless it equals the subject's latest
-    version."""
+    """The requested version, or 0 to let the registry choose. With LATEST, the schema gets the next
+    number, unless it equals the subject's latest version."""
     normalize: bool = False
 
     @property
@@ -68,14 +67,12 @@ class Basis(NamedTuple):
     """
 
     versions: list[SubjectVersion]
-    """These are all versions of the subject under which the schema was submitted, including the
-    soft-deleted ones."""
+    """All versions of the subject, including the soft-deleted ones."""
     next_version: int
     config: Config
     mode: str
     referenced: list[tuple[SchemaReference, SubjectVersion]]
-    """This pairs each of the submitted schema's references to other schemas with the registered
-    subject version that it points to."""
+    """Each reference of the submitted schema, with the version that it points to."""
     context: str
 
     @classmethod
@@ -110,12 +107,12 @@ class ParsedDraft(NamedTuple):
 
     parsed: formats.ParsedSchema
     value: SchemaValue
-    """This is the value of the `_schemas` record that would register the submitted schema. It still
-    lacks a newly assigned id, and the metadata inherited from the subject's latest version."""
+    """The `_schemas` record that would register the schema. It still lacks a newly assigned id, and
+    the metadata inherited from the subject's latest version."""
     is_normalized: bool
     spellings: list[str]
-    """These are the differently formatted texts under which this schema may already be stored, by
-    any release of this registry or by another registry. The closest match comes first."""
+    """The texts under which any release of this registry, or another registry, may already have
+    stored the schema. The closest match comes first."""
 
 
 def _target(state: RegistryState, context: str, reference: SchemaReference) -> SubjectVersion:

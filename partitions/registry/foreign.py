@@ -38,9 +38,9 @@ class LiveKeys:
     def __init__(self) -> None:
         self._live: dict[RegistryEntity, set[bytes]] = {}
         self.unsettled: dict[RegistryEntity, None] = {}
-        """These are the schema versions and settings that need a repair: `_schemas` still has an
-        ignored or overridden record of each, which log compaction could bring into effect. The dict
-        serves as an ordered set."""
+        """Versions and settings that need a repair: `_schemas` still has an ignored or overridden
+        record of each, which compaction could bring into effect. The dict serves as an ordered
+        set."""
 
     def note(self, entity: RegistryEntity, key: bytes, *, has_value: bool, existed: bool) -> None:
         """Remember the serialized `key` of a `_schemas` record that has set `entity` (a schema
@@ -91,14 +91,13 @@ class Races:
     def __init__(self) -> None:
         self._highest = -1
         self._winners: dict[int, int] = {}
-        """This maps the `seq` (the offset that Redpanda's writer expected) of each accepted
-        Redpanda record to a hash of the record, so that duplicates can be recognized."""
+        """A hash of each accepted Redpanda record, to recognize duplicates. The key is its `seq`,
+        the offset that its writer expected."""
         self.lost_versions: dict[RegistryEntity, tuple[SchemaValue, Record]] = {}
-        """These are the schema versions whose last record in `_schemas` is one that Redpanda's
-        registry ignored, because a concurrent writer came first."""
+        """Versions whose last record Redpanda's registry ignored, because a concurrent writer came
+        first."""
         self.lost_deletions: set[bytes] = set()
-        """These are the keys of the DELETE_SUBJECT records in `_schemas` that Redpanda's registry
-        ignored, because a concurrent writer came first."""
+        """The keys of DELETE_SUBJECT records that it ignored for the same reason."""
 
     def is_first(self, seq: int, record: Record) -> bool:
         """Return whether a record that Redpanda's registry wrote counts: its `seq` (the offset that

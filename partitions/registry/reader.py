@@ -32,7 +32,7 @@ from partitions.registry.codes import Code, RegistryRefusal
 from partitions.registry.state import REASONS_KEPT, RegistryState
 
 Lock = AbstractAsyncContextManager[Any]
-"""This is an async lock that must admit its waiters in the order of their arrival."""
+"""Must admit its waiters in the order of their arrival."""
 
 RECENT_S: Final = 0.1
 """For this many seconds after the reader began to read `_schemas` to its end, lookups by schema id
@@ -72,12 +72,10 @@ class RegistryReader:
         self.partition = TopicPartition(topic, 0)
         self.state = RegistryState()
         self.position = -1
-        """This is the offset of the next record of `_schemas` to read, or -1 before the first
-        fetch."""
+        """The next offset to read, or -1 before the first fetch."""
         self.changes = 0
-        """This counter rises with each batch of `_schemas` that is applied, and whenever the topic
-        is reread from its beginning. Callers compare it to detect that the registry's state has
-        changed."""
+        """Rises with each applied batch, and whenever the topic is reread from its beginning.
+        Callers compare it to detect that the registry's state has changed."""
         self.awaited: int | None = None
         """The registry's writer sets this to the offset of a batch that it has produced to
         `_schemas`. This reader resets it to None when it applies that batch, which proves that the
@@ -88,9 +86,9 @@ class RegistryReader:
         self._tombstones_s = tombstones_s
         self._reasons_kept = reasons_kept
         self._filling = self.state
-        """This is the `RegistryState` to which fetched records are applied. Normally it is `state`.
-        While `_schemas` is read from its beginning, it is a separate object, so that requests never
-        see a half-read log."""
+        """The state to which fetched records are applied. Normally it is `state`. While `_schemas`
+        is read from its beginning, it is a separate object, so that requests never see a half-read
+        log."""
         self._topic_id: bytes | None = None
         self._begun = self._ended = 0
         self._failure: ClientError | None = None
@@ -98,9 +96,8 @@ class RegistryReader:
         """The registry's in-memory state includes every record of `_schemas` that was committed
         before this time, in seconds."""
         self._read_s = self._now_s()
-        """This is the time at which the reader last reached the end of `_schemas`, or restarted
-        from its beginning. If that is too long ago, compaction may have removed tombstones that it
-        has not seen."""
+        """When the reader last reached the end of `_schemas`, or restarted from its beginning. If
+        that is too long ago, compaction may have removed tombstones that it has not seen."""
         self._unanswered_s = inf
         """Since this time, the reader has tried without success to read `_schemas` to its end. It
         is infinity if the last attempt succeeded, and no new one has begun."""

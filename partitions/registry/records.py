@@ -28,8 +28,8 @@ _TENANT: Final = "default"
 
 Id = Annotated[int, Meta(ge=0, le=NUMBER_MAX)]
 Config = dict[str, Any]
-"""This type holds the settings of a subject or of the whole registry, under the names that they
-have in a CONFIG record of `_schemas`, such as `compatibilityLevel`."""
+"""The settings of a subject or of the whole registry, named as in a CONFIG record
+(`compatibilityLevel`)."""
 
 
 class SchemaReference(Struct, frozen=True):
@@ -57,8 +57,7 @@ class RegistryEntity(NamedTuple):
 
     kind: str
     subject: str | None
-    """This is the subject that a `_schemas` record is about. For a CONTEXT record, which declares a
-    namespace of subjects, it is the name of that namespace."""
+    """For a CONTEXT record, the name of the context that it declares."""
     version: int | None = None
 
 
@@ -94,7 +93,7 @@ class SchemaValue(Struct, omit_defaults=True, kw_only=True, rename="camel"):
     id: Id
     md5: str | None = None
     schema_type: str | None = None
-    """This is the schema's format: PROTOBUF, JSON, or None for Avro."""
+    """PROTOBUF, JSON, or None for Avro."""
     references: tuple[SchemaReference, ...] | None = None
     metadata: Metadata | None = None
     rule_set: dict[str, Any] | None = None
@@ -166,8 +165,7 @@ class DeleteSubjectValue(Struct):
 
 
 class IdMarker(Struct, rename="camel"):
-    """This is the value of a `_schemas` record that stores the highest schema id assigned so far,
-    `max_id`, so that the ids of deleted schemas are not reused."""
+    """A record of the highest schema id so far, so that ids of deleted schemas are not reused."""
 
     max_id: Id
 

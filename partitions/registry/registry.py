@@ -33,14 +33,13 @@ UNSUPPORTED_SETTINGS: Final = (
     "overrideRuleSet",
     "validateFields",
 )
-"""These are settings of Confluent's registry that this one does not implement, but may find in a
-`_schemas` topic that it takes over. A subject that has one accepts no new versions, because they
-would be stored without the effect that its owners expect."""
+"""Settings of Confluent's registry that this one lacks, but may find in a `_schemas` topic that it
+takes over. A subject that has one accepts no new versions, because they would be stored without the
+effect that its owners expect."""
 
 
 class Host(Protocol):
-    """This is the interface through which a schema registry instance gets async locks and worker
-    threads from the event loop that it runs on."""
+    """The locks and worker threads that a registry gets from its event loop."""
 
     def lock(self) -> Lock:
         """Return a new async lock that admits its waiters in order."""
@@ -60,8 +59,7 @@ class Registered(NamedTuple):
 
 
 class _Outdated(Exception):
-    """This is raised when a subject has changed between the checks of a new schema and the write,
-    so the registration must start over."""
+    """The subject changed between the checks and the write, so the registration must start over."""
 
 
 class RegistryInstance:

@@ -20,8 +20,10 @@ registry would skip: the last ones in the log."""
 
 
 class RegistryFinding(NamedTuple):
-    """This is a record or subject in another registry's `_schemas` topic that this registry would
-    skip or support only in part. Operators should know of it before they switch registries."""
+    """A record or subject of another registry that this one would skip or support only in part.
+
+    Operators should know of it before they switch registries.
+    """
 
     kind: str
     """The kind is `skipped` for an unusable record, `ignored` if the other registry ignored the

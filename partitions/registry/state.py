@@ -41,16 +41,15 @@ class StoredSchema(Struct, eq=False):
     one."""
 
     value: SchemaValue
-    """This holds the schema's id, text, type, references and metadata, as a record of `_schemas`
-    has them. The fields `subject`, `version` and `deleted` are unset, because many subject versions
-    can share the schema."""
+    """The id, text, type, references and metadata. `subject`, `version` and `deleted` are unset,
+    because many versions can share the schema."""
     context: str
     guid: bytes
     uses: list[tuple[str, int]]
-    """This lists the subject and version number of each version that has this schema."""
+    """The (subject, version) pairs that have this schema."""
     spellings: tuple[bytes, ...] = ()
-    """This caches the digests of the schema's canonical, normalized and key-sorted text, once it
-    has been parsed. An Avro schema with references has three more, with the references inlined."""
+    """Digests of the canonical, normalized and key-sorted text, cached once the schema is parsed.
+    An Avro schema with references has three more, with the references inlined."""
 
     @property
     def id(self) -> int:
@@ -86,12 +85,11 @@ class Context(Struct):
     schemas: dict[int, StoredSchema] = {}
     max_id: int = 0
     marked_id: int = 0
-    """This is the highest schema id that `_schemas` stores for this context in a record of its own
-    (`IdMarker`). That record survives even if all schemas are deleted, so ids up to this one are
-    never reused."""
+    """The highest schema id that an `IdMarker` record stores for this context. That record survives
+    even if all schemas are deleted, so ids up to this one are never reused."""
     is_declared: bool = False
-    """This is true if `_schemas` has a CONTEXT record that declares this context (a namespace of
-    subjects and schema ids). The context's schema ids stay used after that record is deleted."""
+    """Whether `_schemas` has a CONTEXT record for it. The context's schema ids stay used after that
+    record is deleted."""
 
 
 class Skipped(NamedTuple):
@@ -101,8 +99,7 @@ class Skipped(NamedTuple):
     subject: str | None
     reason: str
     is_void: bool = False
-    """This is true if the skipped record comes from another registry that ignored it too, so that
-    skipping it loses nothing."""
+    """Whether the registry that wrote the record ignored it too, so that nothing is lost."""
 
 
 class RegistryState:
@@ -117,22 +114,22 @@ class RegistryState:
         self.subjects: dict[str, dict[int, SubjectVersion]] = {}
         self.contexts = {names.DEFAULT: Context(names.DEFAULT)}
         self.schemas = self.contexts[names.DEFAULT].schemas
-        """These are the schemas of the default context, by id."""
+        """Those of the default context, by id."""
         self.guids: dict[bytes, list[StoredSchema]] = {}
         self.referrers: dict[tuple[str, int], set[StoredSchema]] = {}
-        """This maps a subject and version number to the schemas that reference that version."""
+        """The schemas that reference each (subject, version)."""
         self.configs: dict[str | None, Config] = {}
         self.modes: dict[str | None, str] = {}
         self.keys = foreign.LiveKeys()
         self.races = foreign.Races()
         self.skipped = 0
         self.reasons: deque[Skipped] = deque(maxlen=reasons_kept)
-        """These are the most recent records of `_schemas` that the registry could not apply, each
-        with the reason. Code that reports them also removes them."""
+        """The latest records that could not be applied, and why. Code that reports them also
+        removes them."""
         self._skipped_versions: dict[str, int] = {}
         self._rivals: dict[RegistryEntity, StoredSchema] = {}
-        """This tracks the subject versions that were skipped because their schema id already
-        belongs to a different schema. It maps each to the schema that has the id."""
+        """Versions that were skipped because their id belongs to a different schema, each with that
+        schema."""
 
     # --- questions
 

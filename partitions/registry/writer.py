@@ -101,12 +101,11 @@ class RegistryWriter:
         self._name = transactional_id(reader.partition.topic)
         self._home = CoordinatorDestination(self._name, KeyType.TRANSACTION)
         self._producer: _Producer | None = None
-        """This is the producer id and epoch for the next transaction. It is None during a
-        transaction, so that a failed or cancelled one is never continued."""
+        """The id and epoch for the next transaction. It is None during a transaction, so that a
+        failed or cancelled one is never continued."""
         self._changes = 0
-        """This is the reader's count of changes to `_schemas` (`reader.changes`) when this
-        instance's producer epoch was last known to be valid. If the count has risen since, another
-        registry instance has probably written, and so fenced this one."""
+        """`reader.changes` when the producer epoch was last known to be valid. If the count has
+        risen since, another registry instance has probably written, and so fenced this one."""
 
     async def prepare(self) -> None:
         """Find the transaction coordinator before the registry first writes to `_schemas`, or raise

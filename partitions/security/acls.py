@@ -49,17 +49,15 @@ ALLOWED_BY: Final[Mapping[Operation, frozenset[int]]] = {
 
 
 class AclClient(NamedTuple):
-    """This has what ACLs can tell about a client: its principal, and which of the host entries in
-    ACLs (addresses, address ranges or `*`) match its IP address."""
+    """What ACLs can tell about a client: its principal, and the ACL hosts that match it."""
 
     principal: str
     hosts: frozenset[str]
-    """These are the host strings of ACLs, spelled as in the ACLs, that match the client's
-    address."""
+    """The addresses, ranges or `*` that match the client's address, spelled as in the ACLs."""
 
 
 class _Pattern(NamedTuple):
-    """This is an ACL's resource pattern: the resource type, literal or prefixed, and the name."""
+    """An ACL's resource pattern: the resource type, literal or prefixed, and the name."""
 
     kind: int
     type: int
@@ -67,8 +65,7 @@ class _Pattern(NamedTuple):
 
 
 class _Entry(NamedTuple):
-    """This is the part of an ACL that remains once its resource pattern and principal are known:
-    the host, the operation, and whether it allows or denies."""
+    """An ACL without its resource pattern and principal."""
 
     host: str
     operation: int
@@ -76,12 +73,11 @@ class _Entry(NamedTuple):
 
 
 _Entries = Mapping[str, Sequence[_Entry]]
-"""This maps each principal to its ACLs for one resource pattern."""
+"""The ACLs of one resource pattern, by principal."""
 
 
 class AclIndex:
-    """This indexes ACLs by resource pattern and then by principal, so that a decision does not scan
-    them all."""
+    """ACLs by resource pattern and then by principal, so that a decision does not scan them all."""
 
     __slots__ = ("_by_pattern", "_hosts", "_lengths")
 
@@ -162,8 +158,7 @@ def _verdict(entries: _Entries, client: AclClient, operation: Operation) -> bool
 
 
 class _Hosts:
-    """This indexes the hosts of all ACLs by network, to find those that include a client's
-    address."""
+    """The hosts of all ACLs by network, to find those that include a client's address."""
 
     def __init__(self, hosts: Iterable[str]) -> None:
         self._spellings: dict[Network, list[str]] = {}
@@ -183,8 +178,7 @@ class _Hosts:
 
 
 class _Connection(NamedTuple):
-    """This caches, for one connection, its principal and the results of earlier authorization
-    checks for its client."""
+    """A connection's principal, and the cached decisions for its client."""
 
     principal: Principal
     decisions: dict[Hashable, bool]
@@ -192,7 +186,7 @@ class _Connection(NamedTuple):
 
 
 class AclAuthorizer:
-    """This authorizes requests by the ACLs in the cluster's metadata, and caches its decisions."""
+    """Authorizes requests by the ACLs in the cluster's metadata, and caches its decisions."""
 
     has_acls = True
     __slots__ = (
@@ -218,12 +212,11 @@ class AclAuthorizer:
         self._super_users = frozenset(super_users)
         self._everyone = allow_everyone
         self._connections: dict[str, _Connection] = {}
-        """This caches connections by the client's `host:port`, since most requests arrive on a
-        known one."""
+        """A cache by the client's `host:port`, since most requests arrive on a known connection."""
         self._decisions: dict[AclClient, dict[Hashable, bool]] = {}
         self._remembered = 0
-        """This counts the connections and authorization results in the cache. The cache is cleared
-        when the count exceeds DECISIONS_MAX."""
+        """The number of cached connections and decisions. Above DECISIONS_MAX, the cache is
+        cleared."""
         self._indexed: Mapping[Acl, bool] = {}
         self._index = AclIndex()
 

@@ -42,14 +42,13 @@ CHARACTERS_MAX: Final = 255
 
 
 class AuditLog:
-    """This writes one broker's audit log, and rate-limits the lines that clients can provoke."""
+    """A broker's audit log, with rate limits on the lines that clients can provoke."""
 
     def __init__(self, reactor: Reactor) -> None:
         self._refusals = LineLimit(reactor, CAUSE_LINES_MAX, LINES_MAX, _REFUSALS)
         self._authentications = LineLimit(reactor, CAUSE_LINES_MAX, LINES_MAX, _AUTHENTICATIONS)
         self.failed_authentications: Counter[str] = Counter()
-        """This counts the failed authentications of each listener, including those that the rate
-        limit kept out of the log."""
+        """By listener, including those that the rate limit kept out of the log."""
 
     def refused(self, caller: Caller, operation: Operation, resource: Resource) -> None:
         """Log that the authorizer has refused a request, or a part of one."""

@@ -30,7 +30,7 @@ ResourceKind = acls.AclResourceType
 
 
 class Resource(NamedTuple):
-    """This is something that ACLs protect, such as a topic, a group or the cluster."""
+    """Something that ACLs protect, such as a topic, a group or the cluster."""
 
     kind: ResourceKind
     name: str
@@ -55,8 +55,7 @@ def topic_resource(name: str) -> Resource:
 
 
 class Caller(Protocol):
-    """This is what an authorizer needs to know about a request's sender. `RequestContext`
-    implements it."""
+    """What an authorizer needs to know about a request's sender; see `RequestContext`."""
 
     @property
     def principal(self) -> Principal:
@@ -99,7 +98,7 @@ class Authorizer(Protocol):
 
 
 class AllowAll:
-    """This authorizer allows everything. It serves clusters that only their network protects."""
+    """The authorizer of clusters that only their network protects."""
 
     __slots__ = ()
     has_acls = False

@@ -22,8 +22,8 @@ _RULE: Final = re.compile(
 
 class _Rule(NamedTuple):
     pattern: JavaPattern | None
-    """This regular expression must match a certificate's subject. It is None for the rule DEFAULT,
-    which uses the whole subject as the principal's name."""
+    """What a certificate's subject must match. It is None for the rule DEFAULT, which uses the
+    whole subject as the principal's name."""
     replacement: Replacement
     case: str
 

@@ -37,8 +37,7 @@ def _failures() -> Iterator[None]:
 
 
 class KerberosContext:
-    """This implements `partitions.security.sasl.gssapi.GssapiContext` for one client, with the
-    system's library."""
+    """One client's `GssapiContext`, on the system's Kerberos library."""
 
     def __init__(self, credentials: gssapi.Credentials) -> None:
         self._context = gssapi.SecurityContext(creds=credentials, usage="accept")

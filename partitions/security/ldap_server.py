@@ -22,16 +22,15 @@ STEP_S: Final = 5
 """Connecting to the LDAP server, and each of its responses, may take this long."""
 _ACCEPTED: Final = 0
 _REFUSED: Final = frozenset({32, 48, 49, 53})
-"""These LDAP result codes refuse a bind: no such user, a user without a password, a wrong password,
-and a locked user."""
+"""Result codes that refuse a bind: no such user, a user without a password, a wrong password, and a
+locked user."""
 _MORE: Final = 4
-"""This LDAP result code (sizeLimitExceeded) means that more entries match than were requested."""
+"""The result code sizeLimitExceeded: more entries match than were requested."""
 _ENTRY: Final = "searchResEntry"
 ENTRIES_MAX: Final = 2
 """A search requests only this many entries, which is enough to notice an ambiguous user name."""
 _COMPARISON: Final = re.compile(r"\(\s*([\w.;-]+)[^()=]*=([^()]*\{\}[^()]*)\)")
-"""This finds the comparisons in a search filter that contain the user's name (`{}`), and captures
-their attribute and value."""
+"""A comparison with the user's name (`{}`) in a search filter; captures attribute and value."""
 
 
 def filter_for(template: str, name: str) -> str:
@@ -53,8 +52,7 @@ def is_spelled_so(template: str, user: str, attributes: Mapping[str, Sequence[by
 
 
 class _Tls(ldap3.Tls):  # type: ignore[misc]
-    """This makes ldap3 use our TLS context, so that OpenSSL verifies the server's certificate and
-    host name."""
+    """Makes ldap3 use our TLS context, so that OpenSSL verifies the certificate and host name."""
 
     def __init__(self, context: ssl.SSLContext) -> None:
         super().__init__(validate=ssl.CERT_REQUIRED)
@@ -67,8 +65,7 @@ class _Tls(ldap3.Tls):  # type: ignore[misc]
 
 
 class LdapServer:
-    """This is the LDAP server at `sasl.plain.ldap.url`. It implements `LdapDirectory`, with a new
-    connection for each call."""
+    """The `LdapDirectory` at `sasl.plain.ldap.url`. Each call opens a new connection."""
 
     def __init__(self, url: str, ca_file: str | None, *, start_tls: bool) -> None:
         """With `start_tls`, a connection to an ldap:// URL is encrypted by StartTLS."""

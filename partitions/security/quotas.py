@@ -26,7 +26,7 @@ from partitions.wire import ApiKey
 
 K = TypeVar("K")
 Quotas = Mapping[tuple[QuotaEntity, str], str]
-"""This maps (entity, name of the quota) to the configured limit, as `MetadataImage.quotas` does."""
+"""Limits by (entity, name of the quota), as in `MetadataImage.quotas`."""
 
 WAIT_US_MAX: Final = 3_600_000_000
 """A client is throttled for at most an hour, whatever it has sent."""
@@ -40,7 +40,7 @@ _MUTATIONS: Final = tuple(
 
 
 class Allowance:
-    """This is the token bucket for the quota of one client, or for a quota that several share.
+    """The token bucket for the quota of one client, or for a quota that several share.
 
     The bucket refills continuously, up to its capacity. A client may overdraw it, and must then
     wait until it has refilled to zero. For example, with 1 MB/s and a full bucket of 1 MB, a
@@ -56,9 +56,9 @@ class Allowance:
         self._unit_us = SECOND_US / limit
         self._saved_us = saved_us
         self._paid_us = float(-saved_us)
-        """This one timestamp stands for the token bucket's level: it is the time at which the
-        balance is zero. If it is in the past, tokens have accumulated since then. If it is in the
-        future, the bucket is overdrawn, and the client is throttled until then."""
+        """The bucket's level, as the time at which its balance is zero. If it is in the past,
+        tokens have accumulated since then. If it is in the future, the bucket is overdrawn, and the
+        client is throttled until then."""
 
     def use(self, now_us: int, units: float) -> bool:
         """Take `units` tokens from the bucket, even if it has fewer. Return whether it is overdrawn
@@ -106,8 +106,7 @@ def _in_debt(allowances: dict[K, Allowance], now_us: int) -> dict[K, Allowance]:
 
 
 class ClientLimits:
-    """These are the token buckets that apply to one client. Each is None if the client has no such
-    quota."""
+    """The token buckets of one client; None where it has no such quota."""
 
     __slots__ = ("busy", "consumed", "mutations", "of_api", "produced")
 
@@ -119,14 +118,14 @@ class ClientLimits:
         mutations: Allowance | None = None,
     ) -> None:
         self.produced = produced
-        """This bucket counts the bytes of Produce requests."""
+        """Bytes of Produce requests."""
         self.consumed = consumed
-        """This bucket counts the bytes of records in Fetch and ShareFetch responses."""
+        """Bytes of records in Fetch and ShareFetch responses."""
         self.busy = busy
-        """This bucket counts the microseconds that the client's requests take on the event loop."""
+        """Microseconds that requests take on the event loop."""
         self.mutations = mutations
-        """This token bucket counts the partitions that the client creates and deletes (KIP-599).
-        The controller counts them for the whole cluster."""
+        """Partitions created and deleted (KIP-599). The controller counts them for the whole
+        cluster."""
         own = [
             (_PRODUCE, produced),
             (_FETCH, consumed),
@@ -134,9 +133,8 @@ class ClientLimits:
             *[(key, mutations) for key in _MUTATIONS],
         ]
         self.of_api = {key: allowance for key, allowance in own if allowance is not None}
-        """This maps a Kafka API key to the token bucket for that API's own quota (produced bytes,
-        fetched bytes or partition mutations). The request-time quota, `busy`, applies to all APIs
-        in addition."""
+        """The bucket of each API that has a quota of its own, by API key. `busy` applies to all
+        APIs in addition."""
 
     def handled(self, key: int, size: int, since_us: int, now_us: int) -> bool:
         """Charge a handled request to the client's quotas: the time since `since_us` to its
@@ -160,21 +158,21 @@ class ClientLimits:
 
 
 class QuotaWindows(NamedTuple):
-    """These are the lengths of Kafka's quota windows, which set the capacity of the token buckets.
+    """The lengths of Kafka's quota windows, which set the capacity of the token buckets.
+
     For example, with a quota of 1 MB/s and a window of 1 s, an idle client may send a burst of 1
-    MB."""
+    MB.
+    """
 
     clients_us: int = SECOND_US
-    """This is quota.window.num times quota.window.size.seconds, and applies to byte rates and
-    request time."""
+    """quota.window.num times quota.window.size.seconds; for byte rates and request time."""
     controller_us: int = 11 * SECOND_US
-    """This is controller.quota.window.num times controller.quota.window.size.seconds, and applies
-    to partition mutations."""
+    """controller.quota.window.num times controller.quota.window.size.seconds; for partition
+    mutations."""
 
 
 class QuotaThrottle(NamedTuple):
-    """This describes a client that is being throttled: which quota it has exceeded, and for how
-    long it must wait."""
+    """A throttled client, the quota that it has exceeded, and how long it must wait."""
 
     quota: str
     user: str
@@ -185,7 +183,7 @@ class QuotaThrottle(NamedTuple):
 
 
 class ClientQuotas:
-    """This holds the quotas of users and client ids, and tracks how much each client has used.
+    """The quotas of users and client ids, and how much of them each client has used.
 
     A client that has used nothing for a while may be forgotten, since its token buckets would be
     full.
@@ -193,15 +191,14 @@ class ClientQuotas:
 
     def __init__(self) -> None:
         self.active = False
-        """This is true if any user or client id has a quota. Otherwise requests can skip all
-        accounting."""
+        """Whether any user or client id has a quota. Otherwise requests can skip all accounting."""
         self._quotas: Quotas = {}
         self._windows = QuotaWindows()
         self._clients: dict[tuple[str, str], ClientLimits | None] = {}
-        """This caches the limits by (user, client id), with None for clients without quotas."""
+        """A cache by (user, client id), with None for clients without quotas."""
         self._allowances: dict[tuple[str, str | None, str | None], Allowance] = {}
-        """This has the token buckets by (name of the quota, user, client id). None means that all
-        users, or all client ids, share the bucket."""
+        """By (name of the quota, user, client id). None means that all users, or all client ids,
+        share the bucket."""
 
     def __len__(self) -> int:
         """Return the number of token buckets in memory."""

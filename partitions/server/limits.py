@@ -15,11 +15,11 @@ class SessionLimits:
     """Holds the limits on one client connection's requests and unsent responses."""
 
     request_bytes_max: int = 100 * MIB
-    """This is socket.request.max.bytes, the size of the largest frame without its size prefix."""
+    """socket.request.max.bytes: the largest frame, without its size prefix."""
     control_request_bytes_max: int = 10 * MIB
-    """This limits the size of every request except those that carry records: Produce, and quorate's
-    own ImportBatches. It is lower than their limit because strings, unlike records, are copied and
-    may be sent back."""
+    """The limit for all requests but those that carry records: Produce, and quorate's own
+    ImportBatches. It is lower than their limit because strings, unlike records, are copied and may
+    be sent back."""
     in_flight_max: int = 100
     """At most this many requests of one connection are processed at a time."""
     unsent_bytes_max: int = 8 * MIB

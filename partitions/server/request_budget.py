@@ -58,7 +58,7 @@ class Waiter(Protocol):
     request."""
 
     address: str
-    """This is the client's IP address, without its port."""
+    """The client's IP address, without its port."""
 
     def granted(self) -> None:
         """Tell the waiting connection that the memory it has asked for is now reserved.
@@ -75,8 +75,7 @@ class RequestBudgetStatistics(NamedTuple):
     granted_bytes: int
     unanswered_bytes: int
     waiting: int
-    """This counts the connections that are not being read because the broker has no memory for
-    their next request."""
+    """Connections that are not being read, for lack of memory for their next request."""
 
 
 class _Queue:
@@ -88,12 +87,11 @@ class _Queue:
     def __init__(self, limit: int) -> None:
         self._limit = limit
         self._held: dict[str, int] = {}
-        """This maps each client IP address to the bytes of memory that are reserved for its
-        requests."""
+        """Reserved bytes by client IP address."""
         self.used = 0
         self.waiting: OrderedDict[str, OrderedDict[Waiter, int]] = OrderedDict()
-        """This maps each client IP address to its connections that wait for memory, with the size
-        that each needs. The address to be served next comes first."""
+        """By client IP address, the connections that wait for memory, and the size that each needs.
+        The address to be served next comes first."""
 
     def fits(self, size: int) -> bool:
         """Return whether this size class's share of the memory budget has space for a request of
@@ -168,8 +166,7 @@ class RequestBudget:
         large = limit - small - ordinary - self.unanswered_max
         self._queues = (_Queue(small), _Queue(ordinary), _Queue(large))
         self.unanswered_bytes = 0
-        """This counts the bytes of the requests that arrived whole, and so needed no memory
-        reserved in advance, and that are not answered yet."""
+        """Bytes of the unanswered requests that arrived whole, and so needed no reservation."""
         self.read_bytes = READ_BYTES
         """A connection may read at most this many bytes from its socket while the size of its next
         request is unknown. The value is lowered while connections wait for memory."""

@@ -63,7 +63,7 @@ class Slot:
         """If the request arrived whole, this is its size, which counts against the memory budget
         for requests until it is answered. Otherwise it is 0."""
         self.limits: ClientLimits | None = None
-        """These are the client's quotas, or None if none applies to this request."""
+        """The client's quotas, or None if none applies to this request."""
 
     def release(self, request_budget: RequestBudget, address: str) -> None:
         """Stop counting this request against the broker's memory budget for requests. Call this

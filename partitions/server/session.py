@@ -81,23 +81,21 @@ _FETCHES = (wire.ApiKey.FETCH, wire.ApiKey.SHARE_FETCH)
 _API_VERSIONS = int(wire.ApiKey.API_VERSIONS)
 _AUTHENTICATE = int(wire.ApiKey.SASL_AUTHENTICATE)
 AUTHENTICATION_APIS = frozenset({_API_VERSIONS, int(wire.ApiKey.SASL_HANDSHAKE), _AUTHENTICATE})
-"""A client may only use these APIs before it has authenticated."""
+"""The only APIs that a client may use before it has authenticated."""
 
 _SIZE = struct.Struct(">i").unpack_from
 _KEY = struct.Struct(">h").unpack_from
 
 
 class Log(Protocol):
-    """The logger interface with which a client connection reports problems that its client has
-    caused."""
+    """Where a session reports the problems that its client has caused."""
 
     def warning(self, event: str, *, peer: str, **values: Any) -> Any:
         """Log a problem that a client has caused. `peer` is the client's host and port."""
 
 
 class SessionStatistics(NamedTuple):
-    """Reports a connection's totals since it was opened, and its pending requests and unsent
-    bytes."""
+    """A connection's totals since it was opened, and its pending requests and unsent bytes."""
 
     requests: int
     in_flight: int
@@ -105,8 +103,7 @@ class SessionStatistics(NamedTuple):
     sent_bytes: int
     unsent_bytes: int
     granted_bytes: int = 0
-    """This is the size of the incomplete frame for which memory is reserved, or 0 if there is
-    none."""
+    """The size of the incomplete frame that has a grant, or 0."""
 
 
 class KafkaSession:
@@ -176,37 +173,32 @@ class KafkaSession:
         self._limits = self._all_limits = limits
         self._request_budget = request_budget
         self._requested = 0
-        """While a partly received request waits for space in the broker's memory budget for
-        requests, this is that request's full size. Otherwise it is 0."""
+        """The full size of the incomplete frame that waits for a grant, or 0."""
         self._granted = 0
-        """This is the memory, in bytes, that is reserved for the request that is being received, or
-        0 if none is reserved."""
+        """The bytes granted to the frame that is arriving, or 0."""
         self._buffered = 0
-        """This counts the bytes that were read from the socket but cannot be handled yet. They
-        count against the broker's memory budget for requests."""
+        """Bytes that were read but cannot be handled yet. They count against the request budget."""
         self._log = log
         self._on_output = on_output
         self._apis = BY_KEY
         self._bare = False
-        """If this is set, the next frame is a raw SASL token without a request header."""
+        """Whether the next frame is a raw SASL token without a request header."""
         self._slots: deque[Slot] = deque()
         self._output: list[Buffer] = []
         self._unwatch: Callable[[], None] | None = None
-        """While the connection waits for space in the broker's memory budget for unsent responses,
-        calling this cancels that wait. Otherwise it is None."""
+        """Cancels the wait for space in the budget of responses; None if there is no such wait."""
         self._backlog = services.disk_backlog
         self._unwatch_disk: Callable[[], object] | None = None
-        """While a Produce request is delayed because too much written data is not synced to disk
-        yet, calling this cancels that wait. Otherwise it is None."""
+        """Cancels a Produce request's wait for the disk to catch up; None if there is no such
+        wait."""
         self._consuming = False
         self._delayed = False
-        """If this is true, the connection's next request has to wait until its earlier ones are
-        answered."""
+        """Whether the next request has to wait until the earlier ones are answered."""
         self._throttled: Timeout | None = None
-        """While the client is throttled by its quota, this is the timer that ends the pause."""
+        """The timer that ends the pause of a client that is over its quota."""
         self._throttled_until_us = 0
         self._abandoned = False
-        """If this is set, the client has closed the connection, and responses are dropped."""
+        """Whether the client has closed the connection, so that responses are dropped."""
         self._requests = self._received_bytes = self._sent_bytes = 0
         self.connection_id = connection_id
         self.peer = peer
@@ -215,11 +207,10 @@ class KafkaSession:
         self.listener = listener
         self.principal: Principal = ANONYMOUS
         self.unsent_bytes = 0
-        """This counts the bytes of encoded responses that have not been written to the socket
-        yet."""
+        """Bytes of encoded responses that have not been written to the socket yet."""
         self.close_reason: str | None = None
-        """This says why the connection has to be closed, or is None. Once it is set, the socket's
-        owner must write what `take_output` still returns, and then close the socket."""
+        """Why the connection has to be closed, or None. Once it is set, the host must write what
+        `take_output` still returns, and then close the socket."""
         self._sasl_rules = services.authentications.begin(self)
         if self._sasl_rules is not None:
             self._limits = unauthenticated_limits(limits, self._sasl_rules.request_bytes_max)
@@ -227,10 +218,9 @@ class KafkaSession:
 
     @property
     def is_delayed(self) -> bool:
-        """Return whether the connection's next request has to wait: for earlier requests to be
-        answered, for the disk to catch up with writes, or for a quota's throttle time to end.
+        """Whether the next request waits for earlier ones, for the disk, or for a throttle to end.
 
-        A partly received request for which memory is already reserved is not delayed by the quota.
+        A frame that already has a grant is not delayed by the quota.
         """
         if self._unwatch_disk is not None or (self._throttled is not None and not self._granted):
             return True
@@ -238,8 +228,7 @@ class KafkaSession:
 
     @property
     def wants_read(self) -> bool:
-        """Return whether this connection can take another request now. If not, the caller must stop
-        reading from the socket."""
+        """Whether the session can take another request. If not, the host must stop reading."""
         return (
             self.close_reason is None
             and not self._requested
@@ -257,8 +246,7 @@ class KafkaSession:
         )
 
     def consume(self, data: memoryview) -> tuple[int, int]:
-        """Handle the complete requests at the start of the received bytes, and return (bytes used,
-        bytes needed).
+        """Handle the complete requests at the start of `data`; return (bytes used, bytes needed).
 
         "Needed" is how many bytes, from the first unused one, must be present before the next call
         can make progress. That is a size prefix, a size prefix and a header while requests are
@@ -297,8 +285,7 @@ class KafkaSession:
         return used, needed
 
     def _next(self, data: memoryview, at: int) -> tuple[int, int]:
-        """Check whether the request that starts at position `at` of `data` can be handled now. If
-        so, return (its end position, 0).
+        """Return (its end position, 0) if the request at position `at` can be handled now.
 
         Otherwise return (0, the number of bytes from `at` that must have arrived first), or (0, 0)
         if the request is invalid or has to wait for something else.
@@ -333,11 +320,10 @@ class KafkaSession:
         return at + needed, 0
 
     def _may_overlap(self, data: memoryview, at: int) -> bool:
-        """Return whether the request at position `at` of `data` may be handled before the earlier
-        ones are answered. That requires them all to have the same API, and one that allows
-        pipelining.
+        """Return whether the request at `at` may be handled before the earlier ones are answered.
 
-        All pending requests therefore have the same API, so checking the last one is enough.
+        They must all have the same API, and one that allows pipelining. So all pending requests
+        have the same API, and checking the last one is enough.
         """
         (key,) = _KEY(data, at + SIZE_BYTES)
         api = self._slots[-1].api
@@ -367,14 +353,12 @@ class KafkaSession:
             self._requested = size
 
     def granted(self) -> None:
-        """Resume reading from the socket, because the memory that a partly received request was
-        waiting for has been reserved."""
+        """Resume reading, because the incomplete frame has got the grant that it waited for."""
         self._granted, self._requested = self._requested, 0
         self._wake()
 
     def _release_grant(self) -> None:
-        """Free the memory that this connection has reserved for requests that are not being handled
-        yet, or cancel its wait for such memory."""
+        """Free the memory held for requests that are not handled yet, or stop the wait for it."""
         granted, requested = self._granted, self._requested
         self._granted = self._requested = 0
         if granted:
@@ -389,15 +373,13 @@ class KafkaSession:
         self._apis = {key: BY_KEY[key] for key in AUTHENTICATION_APIS}
 
     def expect_bare_tokens(self) -> None:
-        """Treat the client's next frames as raw SASL tokens without a Kafka request header, as
-        version 0 of SaslHandshake requires. That lasts until `authenticated` is called."""
+        """Take frames as raw SASL tokens until `authenticated`, as SaslHandshake v0 requires."""
         assert self._sasl_rules is not None
         self._bare = True
         self._limits = unauthenticated_limits(self._all_limits, self._sasl_rules.request_bytes_max)
 
     def authenticated(self, principal: Principal) -> None:
-        """Record that the client has authenticated as `principal`, and accept all APIs from now
-        on."""
+        """Record that the client is `principal`, and accept all APIs from now on."""
         self.principal = principal
         self._bare = False
         self._apis, self._limits = BY_KEY, self._all_limits
@@ -420,16 +402,14 @@ class KafkaSession:
         return output
 
     def sent(self, size: int) -> None:
-        """Record that `size` bytes from `take_output` were written to the socket, so that they no
-        longer count against the broker's memory budget for responses."""
+        """Release `size` written bytes of `take_output` from the budget of responses."""
         size = min(size, self.unsent_bytes)  # 0 after `close`
         self.unsent_bytes -= size
         self._sent_bytes += size
         self._responses.release(size, self.address)
 
     def close(self, reason: str = "the connection was closed") -> None:
-        """Cancel all pending requests, because the connection is closed. Calling this twice is
-        safe."""
+        """Cancel all pending requests, because the connection is closed. Idempotent."""
         if self.close_reason is None:
             self.close_reason = reason
         self._drop_pending()
@@ -442,18 +422,16 @@ class KafkaSession:
         self._responses.release(unsent, self.address)
 
     def hung_up(self) -> None:
-        """Record that the client has disconnected while some of its requests were waiting their
-        turn. Pending responses are cancelled, and later ones are dropped.
+        """Record that the client has disconnected while some of its requests were delayed.
 
-        The socket's owner should keep calling `consume`, so that the requests already received take
-        effect.
+        Pending responses are cancelled, and later ones are dropped. The host should keep calling
+        `consume`, so that the requests already received take effect.
         """
         self._abandoned = True
         self._end_throttle()
         self._cancel_open()
 
     def statistics(self) -> SessionStatistics:
-        """Return the connection's counts of requests and bytes."""
         return SessionStatistics(
             requests=self._requests,
             in_flight=len(self._slots),
@@ -489,8 +467,7 @@ class KafkaSession:
     def _past_limit(
         self, api: ServedApi[Any], frame: memoryview, reason: str, decodes: bool = True
     ) -> None:
-        """Refuse an oversized request with an error response if possible, or else close the
-        connection.
+        """Refuse an oversized request with an error response, or else close the connection.
 
         An error response is better, because after a closed connection the client would send the
         request again. If the API has no top-level error code, the request is decoded first, so that
@@ -559,8 +536,7 @@ class KafkaSession:
         body: wire.Message | BareToken,
         refusal: KafkaError | None,
     ) -> Any:
-        """Call the request's handler, and return its response, or an error response if it has
-        failed.
+        """Call the request's handler, and return its response or an error response.
 
         Return None if nothing is to be sent, for example because the connection is being closed.
         """
@@ -587,9 +563,7 @@ class KafkaSession:
             return None
 
     def _accept(self, slot: Slot, answer: Any, size: int) -> None:
-        """Queue the response to a request of `size` bytes for sending. If `answer` is not ready
-        yet, reserve its place among the connection's responses, which are sent in the order of the
-        requests."""
+        """Queue the response to a request of `size` bytes, or keep its place if it is pending."""
         if self._abandoned or self.close_reason is not None:
             if isinstance(answer, Pending) and answer.done:  # it may have failed
                 answer.then(lambda body: self._resolved(slot, body))
@@ -624,8 +598,7 @@ class KafkaSession:
             slot.limits = limits
 
     def _throttle(self, slot: Slot, body: Any) -> Any:
-        """Pause reading if the client is over its quota, and return the response with the throttle
-        time."""
+        """Pause reading if the client is over its quota; return `body` with the throttle time."""
         assert slot.limits is not None
         now_us = self._services.reactor.now_us()
         if slot.api.key in _FETCHES:
@@ -672,8 +645,7 @@ class KafkaSession:
             self._wake()
 
     def _encode(self, slot: Slot, body: Any) -> list[Buffer] | None:
-        """Encode a response, update the API's metrics, and count its bytes against the broker's
-        memory budget for unsent responses.
+        """Encode a response, and count it in the metrics and against the budget of responses.
 
         If encoding fails, which is a bug, close the connection and return None.
         """
@@ -712,8 +684,7 @@ class KafkaSession:
         self._fail(unserved(key, version))
 
     def _fail(self, reason: str) -> None:
-        """Mark the connection to be closed, log `reason` and cancel its pending requests, unless it
-        is already marked. The code that owns the socket then closes it."""
+        """Have the host close the connection, and cancel its requests. Later calls do nothing."""
         if self.close_reason is not None:
             return
         self.close_reason = reason
@@ -738,9 +709,10 @@ class KafkaSession:
         self.broken(_place(key), error)
 
     def broken(self, place: str, error: Exception) -> None:
-        """Close the connection after an unexpected exception, and pass the exception to the
-        broker's central handler for such bugs (`raftlog.boundary`). `place` names where it was
-        caught."""
+        """Give an unexpected exception to `raftlog.boundary`, and close the connection.
+
+        `place` names where it was caught.
+        """
         boundary_of(self._services.reactor).contain(place, error)
         self.end(f"{place}: an unexpected {type(error).__name__} in the broker")
 

@@ -1,4 +1,4 @@
-"""This is the public test kit that simulates whole brokers.
+"""The public test kit that simulates whole brokers.
 
 Three brokers, their peers' connections, their clients and their disks run in one thread on virtual
 time (`raftlog.testing`). The brokers are real ones (`partitions.broker.broker` with its sessions),

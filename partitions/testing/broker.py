@@ -118,8 +118,7 @@ class SimBroker:
         SETTINGS."""
         self.node = node
         self.address = node
-        """This is the broker's address on the virtual network. It is the node id, except for a
-        duplicate of a broker that `clone` has made."""
+        """On the virtual network: the node id, except for a duplicate that `clone` has made."""
         self.clones: list[SimBroker] = []
         self.kept_down = False
         """While this is True, a fault or an operator is working on the broker's machine, and nobody
@@ -127,15 +126,14 @@ class SimBroker:
         self.replica = ReplicaId(node, Random(f"directory/{world.seed}/{node}").randbytes(16))
         self.disk = VirtualDisk(Random(f"disk/{world.seed}/{node}"))
         self.latency: Latency = steady_disk
-        """This function picks a random latency for each background disk operation, such as a
-        sync, from the broker's next start on. The method `slow` also changes it for the running
-        process."""
+        """Draws the latency of each background disk operation, such as a sync, from the next start
+        on. The method `slow` also changes it for the running process."""
         self.read_latency: Callable[[Random], int] = steady_reads
-        """This draws the latency of a read that misses the page cache."""
+        """Draws the latency of a read that misses the page cache."""
         self.waits_for_disk: list[str] = []
-        """These are the files and call stacks with which the event loop has blocked on the disk
-        after startup, by reading an evicted page or deleting committed batches. `check_loops`
-        requires that there are none."""
+        """The files and call stacks with which the event loop has blocked on the disk after
+        startup, by reading an evicted page or deleting committed batches. `check_loops` requires
+        that there are none."""
         self._slows_loop = self.is_copy = False
         self.loop_hang_us = 0
         """The next sync that runs on the event loop blocks it for this long."""
@@ -153,19 +151,17 @@ class SimBroker:
         self.mesh: SimMesh
         self.starts = 0
         self.failure: str | None = None
-        """This is the reason why the broker's last process exited by itself, or None."""
+        """Why the broker's last process exited by itself, or None."""
         self._world = world
         least = Random(f"references/{world.seed}/{node}").choice(REFERENCE_BYTES)
         drawn = {"wal.reference.min.bytes": str(least)}
         self.settings = {**SETTINGS, **drawn, **(settings or {}), "node.id": str(node)}
         """The broker reads these settings at its next start."""
         self.unchecked_settings: dict[str, int] = {}
-        """These settings bypass validation, so they may be below the minimums that apply to
-        users."""
+        """Settings that bypass validation, and so may be below the minimums that apply to users."""
         self.unsynced_bytes = FileLimits().unsynced_bytes
         self.on_start: Callable[[SimBroker], None] = lambda _: None
-        """This callback runs at each start of the simulated process, before the new broker applies
-        any Raft log entry."""
+        """Runs at each start, before the new broker applies any Raft entry."""
         self.peer_address = f"{host_of(node)}:{PEER_PORT}"
         self._connections = self._disks = self._formattings = 0
         self._traced_version = 0

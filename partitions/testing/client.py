@@ -80,7 +80,7 @@ class FetchedPartition(NamedTuple):
     """(first offset, producer id) of the aborted transactions in `records`, for
     `read_committed`."""
     node: int
-    """This is the node id of the leader that answered, or -1 if it is not known."""
+    """The leader that answered, or -1 if unknown."""
 
 
 class ProducerIdentity(NamedTuple):

@@ -22,8 +22,8 @@ class ClonedCluster:
         `original`, taken at one moment. Unless `frozen`, the snapshots lack what was not synced."""
         self.cluster = SimCluster(original.seed, len(original.brokers), whole_trace=False)
         self.changes: list[str] = []
-        """These are the keys that this second cluster has written or deleted in the shared object
-        store. The objects with which brokers check that they reach the same store are left out."""
+        """The keys that this second cluster has written or deleted in the shared object store. The
+        objects with which brokers check that they reach the same store are left out."""
         self.removed: list[str] = []
         self._original = original
         self._has_ended = False

@@ -52,7 +52,7 @@ class SimCluster:
         self.brokers = {node: SimBroker(self.world, node, settings) for node in range(1, nodes + 1)}
         self.bootstrap = [address_of(node) for node in self.brokers]
         self.damaged: set[tuple[int, str, int]] = set()
-        """This has the (node, topic, partition) of each replica that `damage` has corrupted."""
+        """The (node, topic, partition) of each replica that `damage` has corrupted."""
         self._addresses = count(CLIENT_ADDRESS_FIRST)
         for broker in self.brokers.values():
             broker.format([self.brokers[node] for node in voters or self.brokers])

@@ -20,8 +20,10 @@ R = TypeVar("R", bound=wire.Response)
 
 
 class Killed(BaseException):
-    """This unwinds the coroutines of a killed command. Each further call raises it again, so
-    cleanup code has no effect."""
+    """Unwinds the coroutines of a killed command.
+
+    Each further call raises it again, so cleanup code has no effect.
+    """
 
 
 class SimCommand(SimNetwork):
@@ -32,7 +34,7 @@ class SimCommand(SimNetwork):
         super().__init__(cluster.world, cluster.new_address())
         self.is_killed = False
         self.calls = 0
-        """This counts the command's requests to brokers and to the object store."""
+        """Requests so far, to brokers and to the object store."""
         self.killed_at_call: int | None = None
         self.clock_error_ms = 0
         """The wall clock of the command's machine is this far ahead."""

@@ -24,8 +24,8 @@ class SimConsumer:
 
     def __init__(self, client: SimClient, topic: str, partitions: int) -> None:
         self.values: dict[int, list[bytes | None]] = {number: [] for number in range(partitions)}
-        """These are the values read from each partition, indexed by offset. None stands for a
-        transaction marker, an aborted record, or a record that was deleted before it was read."""
+        """What was read from each partition, indexed by offset. None stands for a transaction
+        marker, an aborted record, or a record that was deleted before it was read."""
         self.starts = dict.fromkeys(range(partitions), 0)
         """The last known log start by partition."""
         self._client = client

@@ -101,8 +101,7 @@ class SimMesh:
         """For each node, this has the reason why its latest refused handshake was refused."""
         self.identities = Identities(me, lambda node: node in self.connected())
         self.events: PeerEvents
-        """These callbacks are invoked when another broker connects, disconnects or sends a frame.
-        Set them before calling `start`."""
+        """Told when a peer connects, disconnects or sends a frame. Must be set before `start`."""
 
     def start(self) -> None:
         """Start to accept connections."""

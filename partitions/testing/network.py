@@ -34,8 +34,8 @@ class SimNetwork:
         self.client_id = f"client{address}"
         self.process = world.reactor.process(f"client{address}")
         self.failures = 0
-        """This counts the connection attempts and requests that timed out, or whose connection was
-        refused or closed."""
+        """Connection attempts and requests that timed out, or whose connection was refused or
+        closed."""
 
     def connection(self, address: Address) -> SimConnection:
         return SimConnection(self, node_of(address.host))

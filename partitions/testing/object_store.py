@@ -57,11 +57,10 @@ class MemoryBucket:
         self.modified_ms: dict[str, int] = {}
         self.page_objects = PAGE_OBJECTS_MAX
         self.requests: Counter[str] = Counter()
-        """This counts the requests by operation: put, get, copy, list, folders and delete."""
+        """By operation: put, get, copy, list, folders and delete."""
         self.fate: Callable[[str, str, Random], Fate] = lambda operation, key, random: Fate()
         self.on_change: Callable[[str, bytes | None], None] = lambda key, data: None
-        """This is called with the key and the data before an object is written, and with None as
-        data before it is deleted."""
+        """Called before an object is written, or, with None as the data, deleted."""
         self.foreign: set[str] = set()
         """Another program has written these keys, so brokers must not delete them."""
         self.vanished: set[str] = set()

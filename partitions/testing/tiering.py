@@ -35,14 +35,13 @@ class BucketWatch:
         """Start watching the bucket. `topic` must exist, and its tiering must never be turned
         off."""
         self.uploads = self.removals = 0
-        """These count the topic's segments that were uploaded to the bucket, and deleted from
-        it."""
+        """How many of the topic's segments were uploaded to the bucket, and deleted from it."""
         self._cluster = cluster
         self._bucket = cluster.world.bucket
         self._topic = topic
         self._folder = folder_of(cluster, topic)
         self.loses: Callable[[], bool] = lambda: False
-        """This decides whether a newly uploaded object is lost at once. By default none is."""
+        """Decides whether a newly uploaded object is lost at once."""
         self._written: set[str] = set()
         self._starts = Counter[str]()
         """For each partition's folder in the bucket, this is the highest log start offset seen so

@@ -38,8 +38,7 @@ class SimWorld:
         )
         self.trace = Trace(whole=whole_trace)
         self.bucket = MemoryBucket(self.reactor)
-        """This in-memory bucket is the simulated cluster's object storage, whatever URL the brokers
-        are configured with."""
+        """The cluster's object store, whatever URL the brokers are configured with."""
         self.endings: list[tuple[int, str]] = []
         """The address and the reason of each broker that has ended its own process."""
         self.bad_messages: list[tuple[int, str]] = []

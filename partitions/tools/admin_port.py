@@ -40,7 +40,7 @@ class AdminPortResponse(NamedTuple):
     status_line: str
     body: bytes
     is_whole: bool
-    """This is False if the body exceeds the size limit, or does not have its announced length."""
+    """False if the body exceeds the size limit, or does not have its announced length."""
 
     @property
     def status(self) -> int:

@@ -60,8 +60,7 @@ class CommandDestination(NamedTuple):
 
     addresses: tuple[Address, ...]
     origin: str
-    """This says where the addresses were configured, such as in a saved profile. It is empty if
-    they were given on the command line."""
+    """Where the addresses were configured, such as in a profile; empty for the command line."""
     settings: dict[str, str]
     """For a cluster, these are the Kafka client settings without the addresses. For a key-value
     store, they are the profile's QUORATE_META variables."""

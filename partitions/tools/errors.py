@@ -18,8 +18,7 @@ class Failed(Exception):
     """
 
     kind: ClassVar[str] = "failed"
-    """This names the class of failure for programs: a command's JSON output has it as `error_kind`.
-    Scripts may rely on its values."""
+    """The `error_kind` of a command's JSON output. Scripts may rely on its values."""
 
     def __init__(self, reason: str, advice: str = "") -> None:
         super().__init__(reason)

@@ -32,7 +32,7 @@ class ListedGroupSummary(NamedTuple):
     group: str
     state: str
     type: str
-    """This is the value of a `GroupProtocol`, or a type that only a later release knows."""
+    """The value of a `GroupProtocol`, or a type that only a later release knows."""
     simple: bool
     """A simple group only stores committed offsets, and has never had members."""
 
@@ -59,7 +59,7 @@ class DescribedGroup(NamedTuple):
     assignor: str
     members: list[DescribedMember]
     streams: wire.streams_group_describe.DescribedGroup | None = None
-    """This has the topology and the tasks of a streams group, and is None for other kinds."""
+    """The topology and tasks of a streams group; None for other kinds."""
     coordinator: int = -1
     simple: bool = False
     """A simple group only stores committed offsets, and has never had members."""

@@ -57,11 +57,10 @@ class GroupProgress(NamedTuple):
     partitions: dict[TopicPartition, PartitionProgress]
     """The partitions are sorted by topic and number."""
     failures: dict[TopicPartition, ClientError]
-    """These errors tell why a partition's offsets are unknown. A deleted partition is not a
-    failure."""
+    """Why a partition's offsets are unknown. A deleted partition is no failure."""
     hidden: int = 0
-    """This counts the group's partitions that are missing from its offsets and lag, because the
-    user may not describe their topics."""
+    """Partitions left out of the offsets and the lag, because the user may not describe their
+    topics."""
 
     @property
     def lag(self) -> int | None:

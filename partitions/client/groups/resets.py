@@ -22,8 +22,7 @@ class Goal(NamedTuple):
 
     kind: Literal["earliest", "latest", "current", "offset", "shift", "time"]
     number: int = 0
-    """This is where to reset a group's offset to. Depending on `kind`, it is an offset, a number of
-    offsets to shift by, or a time in ms since 1970."""
+    """By `kind`: an offset, a number of offsets to shift by, or a time in ms since 1970."""
 
 
 class Move(NamedTuple):

@@ -25,17 +25,16 @@ R = TypeVar(
 )
 
 ACCEPT, RELEASE, REJECT, RENEW = 1, 2, 3, 4
-"""These are Kafka's acknowledge types for a delivered record."""
+"""Kafka's acknowledge types."""
 UNUSED: Final = 113
-"""This acknowledge type is quorate's own. It gives an acquired record back without increasing its
+"""An acknowledge type of quorate's own. It gives an acquired record back without increasing its
 delivery count. Apache Kafka and earlier releases of quorate refuse it."""
 JOINS, LEAVES = 0, -1
 """A heartbeat sends these as its member epoch to join or to leave the group."""
 BYTES_MAX: Final = 64 * 1024 * 1024
 CONNECT_S: Final = 3.0
 HELD_S: Final = 12.0
-"""This many seconds are added to the timeout of a share consumer's requests, because brokers can
-delay a response by up to 10 s."""
+"""Added to the timeout of requests, because brokers can delay a response by up to 10 s."""
 PAUSE_S: Final = 0.2
 """A share consumer backs off for this many seconds after a failure."""
 LEADERS_S: Final = 30.0
@@ -72,12 +71,12 @@ class AcquiredRecord(NamedTuple):
     source: PartitionId
     record: Record
     deliveries: int
-    """This is the record's delivery count, including the current delivery."""
+    """The delivery count, including this delivery."""
     session: ClientShareSession
     is_isolated: bool = False
-    """This is set if the broker suspects that the record crashes its consumers. The member should
-    then process no other record at the same time. The broker cannot enforce that, because the
-    member may have records from other brokers."""
+    """Whether the broker suspects that the record crashes its consumers. The member should then
+    process no other record at the same time. The broker cannot enforce that, because the member may
+    have records from other brokers."""
 
 
 class Fetched(NamedTuple):
@@ -85,12 +84,11 @@ class Fetched(NamedTuple):
 
     messages: list[AcquiredRecord]
     acquired: int
-    """This counts the offsets that one ShareFetch has acquired for a share group's member,
-    including offsets that hold no record."""
+    """The number of offsets acquired, including those that hold no record."""
     failures: list[ClientError]
-    """These are the errors of partitions that could not be read."""
+    """Of the partitions that could not be read."""
     unacknowledged: list[ClientError]
-    """These are the errors of partitions whose acknowledgements have failed."""
+    """Of the partitions whose acknowledgements have failed."""
 
 
 async def heartbeat(

@@ -9,7 +9,7 @@ from partitions.client.security.authentication import refused
 from partitions.client.security.protection import Exchange
 
 NO_PROTECTION = b"\1\0\0\0"
-"""This selects no GSSAPI security layer, as in Kafka: signing and encryption are left to TLS."""
+"""No GSSAPI security layer, as in Kafka: signing and encryption are left to TLS."""
 
 
 class Kerberos:

@@ -11,7 +11,7 @@ from typing import Final
 from metadata.cluster.scram_credentials import ScramMechanism, credential, salted
 
 ITERATIONS_MAX: Final = 1_000_000
-"""This caps hashing at about half a second, because a malicious server could ask for any count."""
+"""About half a second of hashing. A malicious server could ask for any count."""
 
 
 class FalseServer(Exception):

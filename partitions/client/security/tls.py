@@ -7,10 +7,10 @@ import ssl
 from typing import Final
 
 CLOSED: Final = (ConnectionError, ssl.SSLEOFError, ssl.SSLZeroReturnError)
-"""These errors mean that the peer has closed the connection. Early releases of Python 3.11 raise
-the last one."""
+"""Errors that mean that the peer has closed the connection. Early releases of Python 3.11 raise the
+last one."""
 _UNKNOWN_AUTHORITY: Final = (2, 18, 19, 20, 21)
-"""These are OpenSSL's verification codes for a certificate whose issuer is not trusted."""
+"""OpenSSL's verification codes for a certificate whose issuer is not trusted."""
 _OTHER_NAME: Final = (62, 64)
 _NO_TLS: Final = (
     "this port does not respond in TLS; if it has none, set security.protocol to PLAINTEXT, or to "

@@ -36,8 +36,8 @@ class BackupCycles:
         at the start of the current backup cycle."""
         self.damage: list[str] = []
         self.has_lost_objects = False
-        """This is set when objects have disappeared from the backup. The backup process must then
-        discard its cached record of how far each partition is copied, and reset this flag."""
+        """Set when objects have disappeared from the backup. The backup process must then discard
+        its cached record of how far each partition is copied, and reset this flag."""
         self._repository = repository
         self._log = DecisionLog(repository)
         self._cluster_id: str | None = None

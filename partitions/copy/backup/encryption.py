@@ -19,8 +19,7 @@ MAGIC: Final = b"quorate sealed 1\n"
 SALT_BYTES: Final = 16
 NONCE_BYTES: Final = 12
 COST: Final = {"n": 2**15, "r": 8, "p": 3}
-"""These scrypt parameters are one of the sets that OWASP recommends. Deriving a key takes 32
-MiB."""
+"""One of the sets of scrypt parameters that OWASP recommends. Deriving a key takes 32 MiB."""
 
 
 class Passphrase:

@@ -47,7 +47,7 @@ the format takes it for the newest recovery point, and refuses the backup."""
 POINT_BYTES_MAX: Final = 256 * 1024 * 1024
 _DENIED_IN_VERSION_1: Final = ("the key-value store", "this user may not read the group")
 _GZIP: Final = 31
-"""This value of zlib's `wbits` selects the gzip format."""
+"""zlib's `wbits` for the gzip format."""
 _POINT: Final = re.compile(
     rf"{POINTS}/(?:v2/[\d/]{{13}}\d{{12}}_)?\d{{15}}_[0-9a-f]{{8}}\.json\.gz"
 )

@@ -38,8 +38,8 @@ class PackedList(Generic[T]):
     ) -> None:
         self._kind: Any = kind
         self._blocks: list[bytes | int] = []
-        """These blocks hold the list's items. Each is either compressed bytes in memory, or the
-        position of those bytes in temporary storage outside memory."""
+        """The items, in compressed blocks: each either in memory, or as its position in temporary
+        storage."""
         self._scratch = scratch
         self._count = 0
         self.extend(items)

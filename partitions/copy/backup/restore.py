@@ -68,7 +68,7 @@ class RestoreOptions:
     """The options that control how the selected topics and users are restored."""
 
     settings: Mapping[str, str] = field(default_factory=dict)
-    """These settings override the saved ones in every restored topic."""
+    """Overrides of the saved settings, for every restored topic."""
     replication_factor: int | None = None
     acting: Collection[str] = ()
     """The names of settings with side effects that the user has allowed with `--with-setting`."""

@@ -67,13 +67,12 @@ _ANY_NAME: Final = "quorate-copy-any-name"
 """No ACL is expected to name this topic or group, so a request for it shows what the user may do by
 default."""
 _ANY_VALUE: Final = 1
-"""This code means ANY in each enumerated field of a DescribeAcls filter."""
+"""ANY, in each enumerated field of a DescribeAcls filter."""
 _TOPIC_RESOURCE: Final = 2
 _SECRET: Final = "the secret setting"
 _NO_EXPORT: Final = "the cluster cannot export them"
-"""These words and _SECRET occur in messages about things that a backup could not include. Backups
-store only the messages, and `cannot_be_exported` recognizes them by these words, so they must not
-change."""
+"""Like _SECRET, words in the messages about what a backup could not include. Backups store only the
+messages, and `cannot_be_exported` recognizes them by these words, so they must not change."""
 _DENIED: Final = (ErrorCode.CLUSTER_AUTHORIZATION_FAILED, ErrorCode.GROUP_AUTHORIZATION_FAILED)
 _ABSENT: Final = (ErrorCode.SECURITY_DISABLED, ErrorCode.UNSUPPORTED_VERSION)
 

@@ -11,8 +11,7 @@ from partitions.errors import ErrorCode, KafkaError
 from partitions.records import Record, iter_records, split_batches
 
 TAIL_OFFSETS: Final = 2
-"""This many offsets at a partition's end are compared, because the very last one may be a
-transaction marker."""
+"""How many offsets at a partition's end are compared; the last may be a transaction marker."""
 
 
 async def has_the_last_records(source: Client, target: Client, topic: SourceTopic) -> bool:

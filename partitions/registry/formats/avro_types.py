@@ -21,8 +21,8 @@ _CONTENT: Final = {"record": "fields", "error": "fields", "enum": "symbols", "fi
 _OF_NAMED: Final = ("type", "name", "namespace", "doc", "aliases")
 _OF_FIELD: Final = ("name", "type", "doc", "default", "order", "aliases")
 _RESERVED: Final = (*_OF_NAMED, *_INNER.values(), *_CONTENT.values())
-"""These attributes of an Avro schema have a meaning only for certain types, as `items` has for
-arrays. Avro for Java drops them from all other types."""
+"""Attributes that have a meaning only for certain types, as `items` has for arrays. Avro for Java
+drops them from all other types."""
 _NAME: Final = re.compile(r"[^\W\d]\w*")
 _DIGITS_MAX: Final = 4000  # Python converts no longer integers to text.
 

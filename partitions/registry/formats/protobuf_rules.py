@@ -35,9 +35,10 @@ _FAMILIES: Final = {
 
 @dataclass(eq=False)
 class ProtobufMessage:
-    """This is a Protobuf message type as the compatibility check sees it. A whole .proto file is
-    also represented by one: an unnamed message in which the file's top-level messages are
-    nested."""
+    """A message type as the compatibility check sees it.
+
+    A whole .proto file is an unnamed message, in which its top-level messages are nested.
+    """
 
     name: str  # It is without the package.
     proto: DescriptorProto

@@ -19,12 +19,11 @@ class ParsedSchema(ABC):
 
     schema_type: ClassVar[str]
     canonical: str
-    """This is the schema's text as the registry stores it by default. It is the same for inputs
-    that differ only in whitespace, comments or some equivalent spellings."""
+    """The text as it is stored by default. It is the same for inputs that differ only in
+    whitespace, comments or some equivalent spellings."""
     normalized: str
-    """This is the schema's text as the registry stores it when a client passes `normalize=true`.
-    Unlike the text stored by default, it is also the same for inputs that differ only in an order
-    that has no meaning."""
+    """The text as it is stored with `normalize=true`. It is also the same for inputs that differ
+    only in an order that has no meaning."""
 
     def formatted(self, name: str | None) -> str:
         """Return the schema's text in the output format that the REST parameter `format` names.

@@ -27,8 +27,7 @@ bits."""
 
 
 class EnabledMechanism(NamedTuple):
-    """This is a SASL mechanism that a listener offers. `start` creates the exchange for one
-    authentication."""
+    """A SASL mechanism that a listener offers. `start` creates one authentication's exchange."""
 
     start: Callable[[], Exchange]
     lifetime_ms_max: int = 0
@@ -41,8 +40,7 @@ class EnabledMechanism(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class SaslRules:
-    """These are one listener's SASL mechanisms by name, and its limits for clients that
-    authenticate."""
+    """One listener's SASL mechanisms by name, and its limits for clients that authenticate."""
 
     mechanisms: Mapping[str, EnabledMechanism] = field(default_factory=dict)
     request_bytes_max: int = 524_288
@@ -54,20 +52,18 @@ class SaslRules:
 
 
 class SaslStep(NamedTuple):
-    """This is the result of processing one SASL message from a client: the bytes to send back, and
-    whether the client is now authenticated."""
+    """The outcome of one SASL message, with the bytes to send back."""
 
     answer: bytes | None
     done: bool = False
-    """This is true if the client is now authenticated."""
+    """Whether the client is now authenticated."""
     lifetime_ms: int | None = None
     """Once `done`, the client must re-authenticate within this time. None means that it never has
     to."""
 
 
 class _Failed:
-    """This stand-in for a SASL mechanism refuses every message. A connection gets it after a failed
-    authentication, so that it has no second attempt."""
+    """Refuses every message, so that a connection has no second attempt after a failure."""
 
     def respond(self, message: bytes) -> Authenticated:
         raise SaslFailed(
@@ -79,8 +75,10 @@ _FAILED = _Failed()
 
 
 class Authentication:
-    """This is the SASL state machine of one connection; it has no clock. After SaslFailed the
-    caller must close the connection."""
+    """The SASL state machine of one connection, without a clock.
+
+    After SaslFailed the caller must close the connection.
+    """
 
     __slots__ = ("_current", "_exchange", "is_valid", "mechanism", "rules", "user")
 
@@ -88,17 +86,15 @@ class Authentication:
         self.rules = rules
         self.mechanism = ""
         self.user: str | None = None
-        """This is the authenticated user, or None until the first authentication has succeeded."""
+        """None until the first authentication has succeeded."""
         self.is_valid: Callable[[], bool] = always
-        """This returns whether the credentials with which the client authenticated are still
-        valid."""
+        """Returns whether the credentials that the client used are still valid."""
         self._exchange: Exchange | None = None
-        """This is the SASL exchange in progress (one run of a mechanism such as SCRAM), which gets
-        the client's next message. It is None if the client is not authenticating."""
+        """The exchange that gets the client's next message; None if the client is not
+        authenticating."""
         self._current: Exchange = _FAILED
-        """This is the SASL exchange (one run of a mechanism such as SCRAM) that processed the
-        client's last message. If that step succeeds with a challenge, the exchange gets the next
-        message too."""
+        """The exchange that processed the client's last message. If that step succeeds with a
+        challenge, the exchange gets the next message too."""
 
     def choose(self, mechanism: str) -> bool:
         """Start an authentication with `mechanism`, or return False if the listener does not offer

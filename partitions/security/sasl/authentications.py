@@ -38,8 +38,7 @@ Outcome = SaslStep | SaslFailed | NotReady
 
 
 class SaslConnection(Protocol):
-    """This is what SASL needs from a client's connection. `partitions.server.session.KafkaSession`
-    implements it."""
+    """What SASL needs from a connection (`partitions.server.session.KafkaSession`)."""
 
     connection_id: int
     listener: str
@@ -60,7 +59,7 @@ class SaslConnection(Protocol):
 
 
 class OpenAuthentication:
-    """This pairs an open connection with its SASL state and its timeout."""
+    """An open connection with its SASL state and its timeout."""
 
     __slots__ = ("authentication", "connection", "timeout")
 
@@ -68,8 +67,8 @@ class OpenAuthentication:
         self.connection = connection
         self.authentication = authentication
         self.timeout: Timeout | None = None
-        """This timeout fires if the client has not authenticated in time after connecting. Once it
-        has, the timeout fires when its SASL session expires (KIP-368)."""
+        """Fires if the client does not authenticate in time after connecting, and later when its
+        SASL session expires (KIP-368)."""
 
 
 def _not_started(check: BlockingCheck, done: Done) -> None:
@@ -77,8 +76,7 @@ def _not_started(check: BlockingCheck, done: Done) -> None:
 
 
 class Authentications:
-    """This authenticates all of a broker's connections on SASL listeners, and enforces their
-    timeouts."""
+    """Authenticates a broker's connections on SASL listeners, and enforces their timeouts."""
 
     def __init__(
         self, reactor: Reactor, timeouts: Timeouts, listeners: Mapping[str, SaslRules]
@@ -90,13 +88,11 @@ class Authentications:
         self._listeners = listeners
         self._open: dict[int, OpenAuthentication] = {}
         self._credentials: object = None
-        """This is the table of users' credentials from the last metadata update. The next update is
-        compared with it, to notice when credentials have changed."""
+        """The users' credentials at the last metadata update, to notice when they change."""
         self._checks = False
         self.run_blocking: Callable[[BlockingCheck, Done], None] = _not_started
-        """This callback runs a blocking check of credentials, such as an LDAP bind, in a thread,
-        and calls back with its result. The broker sets it at startup
-        (`partitions.server.host.authentication_threads`)."""
+        """Runs a check such as an LDAP bind in a thread, and calls back with its result. The broker
+        sets it at startup (`partitions.server.host.authentication_threads`)."""
 
     @property
     def listeners(self) -> list[str]:

@@ -32,26 +32,23 @@ class NotReady(Exception):
 
 
 class Authenticated(NamedTuple):
-    """This is the result of a successful SASL exchange: the client has proved that it is `user`."""
+    """The result of a successful exchange: the client has proved that it is `user`."""
 
     user: str
     answer: bytes | None = b""
-    """This is the last message to send to the client, or None if the mechanism ends with the
-    client's message."""
+    """The last message to the client, or None if the mechanism ends with the client's message."""
     expires_ms: int | None = None
     """The client's credentials expire at this wall-clock time. None means that they do not
     expire."""
     is_valid: Callable[[], bool] = always
-    """This returns whether the credentials that the client used would still be accepted."""
+    """Returns whether the credentials that the client used would still be accepted."""
 
 
 class BlockingCheck(NamedTuple):
-    """This is a step of an authentication that blocks, for example on an LDAP server. The broker
-    runs it in a thread, so that the event loop continues."""
+    """A step that blocks, for example on an LDAP server, and therefore runs in a thread."""
 
     run: Callable[[], bytes | Authenticated]
-    """This performs the check, and returns the next challenge or the authenticated user. It raises
-    SaslFailed or NotReady."""
+    """Returns the next challenge or the authenticated user, or raises SaslFailed or NotReady."""
 
 
 class Exchange(Protocol):

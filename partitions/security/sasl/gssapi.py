@@ -12,16 +12,17 @@ from typing import Final, Protocol
 from partitions.security.sasl.exchange import Authenticated, BlockingCheck, SaslFailed
 
 NO_PROTECTION: Final = b"\1\0\0\0"
-"""This is the broker's only offer of a security layer (RFC 4752): none, with a maximum size of 0
-for protected messages."""
+"""The only security layer on offer (RFC 4752): none, with a maximum message size of 0."""
 
 
 class GssapiContext(Protocol):
-    """This is the broker's Kerberos context for one client. All methods may block, and raise
-    SaslFailed on errors."""
+    """The broker's Kerberos context for one client.
+
+    All methods may block, and raise SaslFailed on errors.
+    """
 
     complete: bool
-    """This becomes true when the client has proved its identity."""
+    """Whether the client has proved its identity."""
 
     def step(self, token: bytes) -> bytes:
         """Process the client's next Kerberos token, and return the token to send back, which may be
@@ -39,7 +40,7 @@ class GssapiContext(Protocol):
 
 
 class GssapiExchange:
-    """This is one Kerberos authentication, which takes three or four messages."""
+    """One Kerberos authentication, which takes three or four messages."""
 
     def __init__(self, context: GssapiContext, user: Callable[[str], str | None]) -> None:
         """`user` maps a Kerberos principal to a user name, or to None if the principal may not

@@ -26,8 +26,7 @@ _SIGNS_WITH: Final = {
     "Ed25519": ("EdDSA", "Ed25519"),
     "Ed448": ("EdDSA", "Ed448"),
 }
-"""This lists the signature algorithms that are accepted for RSA keys, and for the keys of each
-elliptic curve."""
+"""The accepted signature algorithms for RSA keys, and for the keys of each elliptic curve."""
 ALGORITHMS: Final = tuple(dict.fromkeys([name for names in _SIGNS_WITH.values() for name in names]))
 TOKEN_BYTES_MAX: Final = 65_536
 KEYS_MAX: Final = 1_000
@@ -35,21 +34,20 @@ CANDIDATES_MAX: Final = 8
 """If a token's header does not say exactly which of the issuer's public keys has signed it, at most
 this many keys are tried."""
 _KINDS: Final[dict[str, Any]] = {"RSA": (RSAKey, "ne"), "EC": (ECKey, "xy"), "OKP": (OKPKey, "x")}
-"""This maps a JSON Web Key's type (`kty`) to the class that parses such keys, and to a string in
-which each letter names one public parameter. For example, "ne" stands for RSA's `n` and `e`."""
+"""For each key type (`kty`), the class that parses it and its public parameters, one letter each:
+"ne" stands for RSA's `n` and `e`."""
 _THUMBPRINTS: Final = ("x5t", "x5t#S256")
 
 
 class _Key(NamedTuple):
     public: Any
     names: dict[str, Any]
-    """This has the key's id and certificate thumbprints, by which a token's header can select
-    it."""
+    """The id and the certificate thumbprints by which a token's header can select the key."""
     algorithms: tuple[str, ...]
 
 
 class TokenRules(NamedTuple):
-    """These are the requirements for a valid token, from the settings `sasl.oauthbearer.*`."""
+    """The requirements for a valid token, from the settings `sasl.oauthbearer.*`."""
 
     issuer: str | None = None
     """A token must have this issuer. None accepts any issuer."""
@@ -64,8 +62,10 @@ class TokenRules(NamedTuple):
 
 
 class IssuerKeys:
-    """This holds an OAuth issuer's public keys (its JWKS), with which tokens are verified. A
-    background task of the broker downloads them from `url`."""
+    """An OAuth issuer's public keys (its JWKS), with which tokens are verified.
+
+    A background task of the broker downloads them from `url`.
+    """
 
     def __init__(self, url: str, refresh_ms: int, retry_ms: int, retry_ms_max: int) -> None:
         self.url = url
@@ -73,8 +73,7 @@ class IssuerKeys:
         self.retry_ms = retry_ms
         self.retry_ms_max = retry_ms_max
         self.on_unknown: Callable[[], None] = lambda: None
-        """This callback runs when a token matches no known key, because the issuer may have rotated
-        its keys."""
+        """Runs when a token matches no known key, because the issuer may have rotated its keys."""
         self._known: list[_Key] = []
 
     def replace(self, text: bytes) -> int:

@@ -23,8 +23,7 @@ REMEMBERED_MAX: Final = 10_000
 
 
 class LdapUsers:
-    """This checks passwords against one LDAP server, and briefly caches those that it has
-    accepted."""
+    """Checks passwords against one LDAP server, and briefly caches the accepted ones."""
 
     def __init__(self, is_right: Check, now_us: Callable[[], int], key: bytes) -> None:
         """`key` is a random secret, with which the cached passwords are hashed."""
@@ -32,8 +31,7 @@ class LdapUsers:
         self._now_us = now_us
         self._key = key
         self._accepted: OrderedDict[bytes, int] = OrderedDict()
-        """This maps the keyed hash of an accepted user and password to the time at which the cache
-        entry expires."""
+        """When each cache entry expires, by the keyed hash of user and password."""
 
     def check(self, name: str, password: bytes) -> Authenticated | BlockingCheck:
         """Accept the user at once if the LDAP server has recently accepted this password. Otherwise
@@ -64,7 +62,7 @@ class LdapUsers:
 
 
 class LdapExchange:
-    """This is one PLAIN authentication against an LDAP server, which takes a single message."""
+    """One PLAIN authentication against an LDAP server, which takes a single message."""
 
     def __init__(self, users: LdapUsers) -> None:
         self._users = users

@@ -13,16 +13,15 @@ from partitions.security.sasl.exchange import UNKNOWN, SaslFailed
 SEVERAL: Final = "the LDAP server has several entries for this user"
 _SPECIAL: Final = re.compile(r'[\\,+"<>;=#]')
 _OTHER_FORMS: Final = re.compile(r"[\\/={]")
-"""This matches characters that are unsafe in a user name for an LDAP bind. With them, the server
-could read the name as a DN, or as another way to name an Active Directory account, such as a
-domain-qualified name."""
+"""Characters that are unsafe in a user name for a bind. With them, the server could read the name
+as a DN, or as another way to name an Active Directory account, such as a domain-qualified name."""
 Check = Callable[[str, bytes], bool]
-"""This function takes a user and a password, and returns whether they match. It blocks, and raises
-SaslFailed for an unusable user, or NotReady if the server does not respond."""
+"""Returns whether a user and a password match. It blocks, and raises SaslFailed for an unusable
+user, or NotReady if the server does not respond."""
 
 
 class LdapSearch(NamedTuple):
-    """This says where and how the broker searches the LDAP directory for a user's entry."""
+    """Where and how the broker searches the directory for a user's entry."""
 
     base: str
     filter: str
@@ -33,8 +32,7 @@ class LdapSearch(NamedTuple):
 
 
 class LdapDirectory(Protocol):
-    """This is the interface of an LDAP server. Its methods block, and raise NotReady if the server
-    does not respond."""
+    """An LDAP server. The methods block, and raise NotReady if it does not respond."""
 
     def bind(self, dn: str, password: bytes) -> bool:
         """Return whether the server accepts this DN and password."""

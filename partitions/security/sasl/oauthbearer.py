@@ -20,7 +20,7 @@ _TOKEN: Final = re.compile(rb"(?:^|\x01)auth=bearer +([^ \x01]+)\x01", re.IGNORE
 
 
 class OauthBearerExchange:
-    """This is one OAUTHBEARER authentication, which takes a single message."""
+    """One OAUTHBEARER authentication, which takes a single message."""
 
     def __init__(self, check: Callable[[bytes], Authenticated]) -> None:
         """`check` validates a token and returns its user, or raises SaslFailed."""

@@ -27,8 +27,7 @@ def user_and_password(message: bytes) -> tuple[str, bytes]:
 
 
 class PlainExchange:
-    """This is one PLAIN authentication against a fixed table of passwords, which takes a single
-    message."""
+    """One PLAIN authentication against a fixed table of passwords; it takes a single message."""
 
     def __init__(self, passwords: Mapping[str, str]) -> None:
         """`passwords` maps each user's name to its password."""

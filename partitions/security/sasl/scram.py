@@ -41,8 +41,7 @@ class _Keys(NamedTuple):
 
 
 class ScramExchange:
-    """This is one SCRAM authentication, in which the client sends two messages and gets two
-    responses."""
+    """One SCRAM authentication: two messages from the client, and two responses."""
 
     def __init__(
         self, mechanism: ScramMechanism, image: Callable[[], MetadataImage], nonce: str
@@ -54,8 +53,7 @@ class ScramExchange:
         self._nonce = nonce
         self._header = ""
         self._signed = ""
-        """This is the start of RFC 5802's AuthMessage: the messages so far, which both sides
-        sign."""
+        """The start of RFC 5802's AuthMessage: the messages so far, which both sides sign."""
         self._keys: _Keys | None = None
 
     def respond(self, message: bytes) -> bytes | Authenticated:

@@ -23,8 +23,8 @@ from raftlog.seams import Reactor
 _READ_BYTES = 64 * 1024
 START_S = 600
 SLOWEST_BYTES_PER_SECOND = 100_000
-"""This rate determines the timeout of a log compaction in a child process. One that takes longer
-than its data would at this rate, plus START_S seconds, counts as hung and is killed."""
+"""A compaction that takes longer than its data would at this rate, plus START_S seconds, counts as
+hung, and its process is killed."""
 
 
 class CompactionProcesses:

@@ -47,16 +47,16 @@ class ConnectionLimits:
     """Holds the limits on client connections, which apply to all listeners together."""
 
     total: int
-    """This is the setting max.connections."""
+    """max.connections"""
     per_address: int
-    """This is the setting max.connections.per.ip."""
+    """max.connections.per.ip"""
     idle_us: int
-    """This is the setting connections.max.idle.ms, in microseconds."""
+    """connections.max.idle.ms, in microseconds."""
     descriptors: Callable[[int], str | None] = lambda connections: None
-    """This function gets the number of open connections. It returns None if there is a file
-    descriptor for one more, and otherwise a text that names the exhausted limit."""
+    """Given the number of open connections, returns None if there is a file descriptor for one
+    more, and otherwise a text that names the exhausted limit."""
     per_second: int | None = None
-    """This is the setting max.connection.creation.rate. None means no limit."""
+    """max.connection.creation.rate; None for no limit."""
     quotas: Quotas = field(default_factory=dict)
     """Of these quotas, only the connection rates of IP addresses are enforced here."""
     saved_us: int = 1_000_000
@@ -71,8 +71,7 @@ class ServerConnections:
     def __init__(self, reactor: Reactor, limits: ConnectionLimits) -> None:
         self._reactor = reactor
         self._idle = PeriodicTask(reactor, "idle connections", self._check)
-        """This periodic task closes idle connections. It is scheduled only while there are
-        connections."""
+        """Closes idle connections. Scheduled only while there are connections."""
         self._rates = ConnectionRates()
         self.set_limits(limits)
         self._by_address: dict[str, int] = {}
@@ -80,8 +79,7 @@ class ServerConnections:
         self._present = 0
         self._opened = 0
         self.over_limit = self.failed_handshakes = 0
-        """These count the connections refused because of a limit, and those whose TLS handshake
-        failed."""
+        """Connections refused because of a limit, and those whose TLS handshake failed."""
         self._awaited: set[WatchedConnection] = set()
         """A shutdown waits for these connections to get their responses."""
         self._on_answered: Callable[[], None] = lambda: None

@@ -25,9 +25,9 @@ log = structlog.get_logger()
 ANSWER_BYTES_MAX: Final = 1024 * 1024
 READ_BYTES: Final = 65_536
 STEP_S: Final = 10.0
-"""This is the timeout for connecting to an identity provider, and for each read."""
+"""The timeout for connecting to an identity provider, and for each read."""
 FETCH_S: Final = 30.0
-"""This is the timeout for an identity provider's whole response, once it has begun."""
+"""The timeout for the whole response, once it has begun."""
 HEADERS: Final = {"User-Agent": "quorate", "Accept": "application/json, application/jwk-set+json"}
 """The User-Agent is set because firewalls in front of some issuers refuse Python's default one."""
 

@@ -1,5 +1,4 @@
-"""Serves Kafka listeners, with one task that accepts connections and one that reads each of
-them."""
+"""Serves Kafka listeners, with one task that accepts connections and one that reads each."""
 
 from __future__ import annotations
 
@@ -27,25 +26,23 @@ from raftlog.host.accepting import accept
 from raftlog.host.stream import RunPass
 
 HANGUP_CHECK_S = 0.25
-"""While a client's socket is not being read, it is polled for a disconnect at this interval, in
-seconds. That is only needed on operating systems that do not report such disconnects as events."""
+"""How often a socket that is not being read is polled for a disconnect, on operating systems that
+do not report one as an event."""
 
 
 class Pump:
-    """Coalesces socket writes: all responses that become ready for a connection during one
-    iteration of the event loop are written together."""
+    """Writes all responses that become ready for a connection during one pass together."""
 
     def __init__(self, reactor: TrioReactor) -> None:
         self._reactor = reactor
         self._ready: list[AcceptedConnection] = []
         self.run_pass: RunPass = reactor.run_pass
-        """This calls a function that handles received bytes, and then immediately flushes the Raft
-        engine, so that new entries go to the disk and to other brokers without a task switch. That
-        saves a sixth of the latency with one request in flight."""
+        """Calls a function that handles received bytes, and then flushes the Raft engine at once,
+        so that new entries go to the disk and to other brokers without a task switch. That saves a
+        sixth of the latency with one request in flight."""
 
     def add(self, connection: AcceptedConnection) -> None:
-        """Schedule the connection's ready responses to be written at the end of the current
-        iteration of the event loop."""
+        """Schedule the connection's ready responses to be written at the end of this pass."""
         if not self._ready:
             self._reactor.call_soon(self._run)
         self._ready.append(connection)
@@ -57,7 +54,7 @@ class Pump:
 
 
 class ListenerResources(NamedTuple):
-    """Holds the objects that all Kafka listeners of a broker share."""
+    """What all Kafka listeners of a broker share."""
 
     request_budget: RequestBudget
     pump: Pump
@@ -67,8 +64,7 @@ class ListenerResources(NamedTuple):
 
 
 class Hangups:
-    """Detects clients of one listener that disconnect while the broker has paused reading from
-    them.
+    """Detects clients of one listener that disconnect while their sockets are not being read.
 
     The end of a stream is normally detected by reading. While a request is delayed, nothing is
     read, so the socket is watched instead. Otherwise a group would wait for a consumer that was
@@ -86,7 +82,7 @@ class Hangups:
         self._watched[descriptor] = on_closed
 
     def forget(self, descriptor: int) -> None:
-        """Stop watching a socket for a disconnect. This does nothing if it is not watched."""
+        """Stop watching a socket, if it is watched."""
         if self._watched.pop(descriptor, None) is not None:
             self._watch.remove(descriptor)
 
@@ -104,14 +100,15 @@ class Hangups:
                     on_closed()
 
     def close(self) -> None:
-        """Close the file descriptor through which the operating system reports clients'
-        disconnects. Call this after `run` has ended."""
+        """Release the descriptor that reports disconnects. Call this after `run` has ended."""
         self._watch.close()
 
 
 class AcceptedConnection:
-    """Passes bytes between a client's socket and its `KafkaSession`, which implements the protocol.
-    Reading pauses while the session accepts no further requests."""
+    """Passes bytes between a client's socket and its `KafkaSession`.
+
+    Reading pauses while the session accepts no further requests.
+    """
 
     __slots__ = (
         "_complaints",
@@ -174,8 +171,10 @@ class AcceptedConnection:
         self.pump_guarded()
 
     def consume(self, view: memoryview) -> tuple[int, int]:
-        """Handle the complete Kafka requests in the received bytes `view`. Return how many bytes
-        were used, and how many must be present before the next call can make progress."""
+        """Handle the complete requests in `view`; return (bytes used, bytes needed).
+
+        See `KafkaSession.consume`.
+        """
         return self._pump.run_pass(self._handle, view)
 
     def _handle(self, view: memoryview) -> tuple[int, int]:
@@ -195,12 +194,10 @@ class AcceptedConnection:
             # there is space after writing: handle the remaining frames
 
     def statistics(self) -> SessionStatistics:
-        """Return this connection's counts of requests and bytes."""
         return self.session.statistics()
 
     def progress(self) -> ConnectionProgress:
-        """Return the byte counts by which `stalled_clients` decides whether this client has
-        stalled."""
+        """Return the counts by which `stalled_clients` decides whether the client has stalled."""
         now = self.session.statistics()
         return ConnectionProgress(
             now.requests,
@@ -219,8 +216,7 @@ class AcceptedConnection:
         self.stream.close()
 
     def pump(self) -> None:
-        """Write the connection's ready responses to its socket. Then close the socket if the
-        connection is to end, or resume reading if it can take requests again."""
+        """Write the ready responses; then close the socket or resume reading, if that is due."""
         self._pumping = False
         session = self.session
         output = session.take_output()
@@ -232,9 +228,10 @@ class AcceptedConnection:
             self._resume()
 
     def pump_guarded(self) -> None:
-        """Write the connection's ready responses, as `pump` does, for a caller outside the
-        connection's own task. An exception is not raised to that caller, but is reported and closes
-        this connection."""
+        """Call `pump` from outside the connection's own task.
+
+        An exception does not reach the caller: it is reported, and closes this connection.
+        """
         try:
             self.pump()
         except Exception as error:
@@ -242,8 +239,7 @@ class AcceptedConnection:
             self.session.broken("connection", error)
 
     def ended(self) -> None:
-        """Cancel the connection's pending requests and stop watching its socket, because the socket
-        has been closed."""
+        """Cancel the pending requests and stop watching the socket, which has been closed."""
         self._hangups.forget(self._descriptor)
         self.session.close()
 
@@ -341,8 +337,7 @@ class KafkaListener:
     async def _secure(
         self, tls: ClientTls, sock: socket.socket, peer: str
     ) -> tuple[socket.socket, Principal] | None:
-        """Do the TLS handshake, and return the encrypted socket and its principal, or None if it
-        fails."""
+        """Return the encrypted socket and its principal, or None if the TLS handshake fails."""
         try:
             return await tls.secure(sock)
         except PeerFault as error:

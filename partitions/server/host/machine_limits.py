@@ -22,8 +22,8 @@ BUDGET_PARTS = 16
 responses. The fraction is small because their bytes get copied, and the budgets can be exceeded."""
 UNSYNCED_PARTS = 32
 UNSYNCED_BYTES_MIN = 16 * MIB
-"""This is the lower bound for how much written but unsynced data the broker allows before it pauses
-producers. Replication to followers pauses at twice that amount.
+"""The least amount of written but unsynced data that the broker allows before it pauses producers.
+Replication to followers pauses at twice that amount.
 
 Above this bound, the allowance is the memory divided by UNSYNCED_PARTS. By default, Linux itself
 blocks writers once 15% of the available memory is dirty.

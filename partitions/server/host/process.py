@@ -131,7 +131,7 @@ class _Sockets(NamedTuple):
     key-value store (`store`) and its etcd API (`etcd`) are None unless configured."""
 
     clients: dict[str, socket.socket]
-    """These are the sockets for Kafka clients, by listener name."""
+    """By listener name."""
     peer: socket.socket
     admin: socket.socket | None
     store: socket.socket | None

@@ -34,16 +34,14 @@ class ConnectionProgress(NamedTuple):
     client has stalled."""
 
     requests: int
-    """This counts the connection's requests so far. If it has not changed between two measurements,
-    the client has completed no request in between."""
+    """Requests so far. If two measurements agree, the client has completed none in between."""
     granted: int
-    """This is the memory, in bytes, that is reserved for the request that the client is still
-    sending, or 0 if there is none."""
+    """Bytes of memory reserved for the request that is still arriving, or 0."""
     received: int
     unsent: int
     sent: int
     reads: bool
-    """This is False while the broker has paused reading from the connection."""
+    """False while the broker has paused reading from the connection."""
     address: str = ""
 
 
@@ -75,9 +73,8 @@ class StallDetector:
         self._responses = responses
         self._check_us = check_us
         self._before: dict[WatchedConnection, ConnectionProgress | None] = {}
-        """This has each connection's byte counts from the previous check for stalled clients.
-        The value is None if the connection was opened since, or if nobody was waiting for memory
-        then."""
+        """Each connection's counts at the previous check. The value is None if the connection was
+        opened since, or if nobody was waiting for memory then."""
         self._task = PeriodicTask(reactor, "stalled connections", self._check)
 
     def watch(self, connection: WatchedConnection) -> Callable[[], None]:

@@ -42,7 +42,7 @@ class BrokerTls:
         self.clients = {
             name: ClientTls(settings, name) for name in names if protocols[name] in TLS_PROTOCOLS
         }
-        """These are the Kafka listeners that use TLS, by name."""
+        """The Kafka listeners that use TLS, by name."""
         self.peers = _peers_tls(settings)
         self.admin = _port_tls(settings, ADMIN, settings.admin_listener)
         self.etcd = _port_tls(settings, ETCD, settings.store_etcd_listener, HTTP_VERSIONS)
@@ -75,8 +75,7 @@ class ClientTls:
         self.context = TlsContext(_options(settings, listener), _client_auth(settings, listener))
         self._protocol = settings.security_protocols[listener]
         self._rules: PrincipalRules | None = None
-        """These rules map certificates to principals. They are None where clients authenticate with
-        SASL."""
+        """How certificates map to principals; None where clients authenticate with SASL."""
         if self._protocol == "SSL":
             rules = settings.of_listener(listener, "ssl.principal.mapping.rules")
             self._rules = PrincipalRules(str(rules))

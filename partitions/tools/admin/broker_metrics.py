@@ -24,10 +24,9 @@ class MetricsEndpoint(NamedTuple):
     """The address of a broker's admin port, with the settings in which it was found."""
 
     address: Address | None
-    """This is where the broker serves its metrics over HTTP, or None if it has no `admin.listener`
-    setting."""
+    """Where the broker serves its metrics, or None if it has no `admin.listener`."""
     settings: Mapping[str, str]
-    """This maps the names of all the broker's settings to their values."""
+    """All of the broker's settings."""
 
 
 async def admin_ports(client: Client, brokers: Iterable[int]) -> dict[int, MetricsEndpoint]:

@@ -58,31 +58,29 @@ class BrokerView:
     brokers: dict[int, Address]
     topics: tuple[wire.metadata.MetadataResponseTopic, ...]
     voters: tuple[int, ...] | None
-    """These are the node ids of the metadata quorum's voters, or None if they are unknown."""
+    """Of the metadata quorum; None if unknown."""
     draining: bool | None = None
-    """This says whether the broker is being drained, or is None if that is unknown."""
+    """None if unknown."""
     levels: Levels | None = None
-    """This has the cluster's feature level (like Kafka's `metadata.version`) and the highest one
-    that this broker supports, or is None if they are unknown."""
+    """The cluster's feature level, and the highest that this broker supports; None if unknown."""
     store: BrokerStoreView | None = None
-    """This is the broker's view of the embedded key-value store, or None if it has no part in
-    one."""
+    """None if the broker has no part in a key-value store."""
     tiering_problem: str = ""
-    """This describes the broker's trouble with the object store, and is empty if there is none."""
+    """The broker's trouble with the object store, or empty."""
     faults: tuple[str, ...] = ()
     """Each sentence names a location where the broker has lately caught an unexpected exception."""
     lagging: tuple[LaggingGroup, ...] | None = None
-    """This lists the partitions and quorums that this broker leads and that have lagging replicas.
-    It is None if the broker cannot report that."""
+    """The partitions and quorums that this broker leads and that have lagging replicas. It is None
+    if the broker cannot report that."""
     racks: Mapping[int, str] = field(default_factory=dict)
-    """This maps node ids to racks, for the listed brokers that have a rack."""
+    """By node id, for the listed brokers that have a rack."""
     warnings: tuple[str, ...] = ()
     """Each sentence describes a problem that the broker reports although it still works."""
     is_denied: bool = False
-    """This is True if the broker has denied the user permission to describe the cluster. A
-    `controller` of None then means that it is unknown, and not that the cluster has none."""
+    """Whether the user may not describe the cluster. A `controller` of None then means that it is
+    unknown, and not that the cluster has none."""
     node: int | None = None
-    """This is the id of the broker that has responded, or None if it does not report its id."""
+    """The broker that has responded, or None if it does not report its id."""
     stores_nothing: bool = False
     outages: tuple[str, ...] = ()
     """Each sentence describes a kind of client request that the broker would refuse now."""
@@ -90,12 +88,12 @@ class BrokerView:
     """Each sentence describes a problem that the broker reports, and that degrades the cluster
     without making client requests fail."""
     hidden_topics: int = 0
-    """This counts the topics that the user may not describe."""
+    """How many topics the user may not describe."""
     hidden: tuple[wire.metadata.MetadataResponsePartition, ...] = ()
-    """This has the metadata of the partitions whose topics the user may not describe. The broker
-    reports them without topic names, so that they can still count towards the cluster's health."""
+    """The partitions of those topics. The broker reports them without topic names, so that they can
+    still count towards the cluster's health."""
     registered: Mapping[int, Address] = field(default_factory=dict)
-    """This has the addresses of all registered brokers by id, including fenced ones.
+    """All registered brokers by id, including fenced ones.
 
     It is requested only if a broker is missing, or a bootstrap address belongs to no running one,
     in order to find out its address, or whose that is. Otherwise it is empty.

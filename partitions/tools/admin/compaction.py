@@ -55,15 +55,14 @@ class ReplicaState:
     partition: int
     broker: int
     dirty_ratio: float | None = None
-    """This is the fraction of the bytes that were never compacted, or None if it is unknown."""
+    """The fraction of the bytes that were never compacted; None if unknown."""
     compacted: str | None = None
-    """This is the ISO time at which the last compaction ended, or None if none has since the broker
-    started."""
+    """When the last compaction ended, in ISO format; None if none has since the broker started."""
     requested_ms: int = 0
     """A user's request to compact a topic is identified by its timestamp. This is the timestamp of
     the latest request that the replica has carried out."""
     error: str | None = None
-    """This says why the replica cannot be compacted, or why its state is unknown."""
+    """Why the replica cannot be compacted, or why its state is unknown."""
 
     def take(self, told: wire.describe_compaction.CompactedReplica) -> None:
         """Update this replica's dirty ratio, time of last compaction and error from `told`, its

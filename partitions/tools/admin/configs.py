@@ -16,7 +16,7 @@ from partitions.tools.errors import Failed, NotFound
 TOPIC, BROKER, GROUP = ConfigOwnerType.TOPIC, ConfigOwnerType.BROKER, ConfigOwnerType.GROUP
 
 SOURCES = {1: "topic", 2: "broker", 3: "cluster", 4: "file", 5: "default", 8: "group"}
-"""This maps the `config_source` of DescribeConfigs to the name that commands print."""
+"""The name that commands print for each `config_source` of DescribeConfigs."""
 TYPES = {
     1: "boolean",
     2: "string",
@@ -76,7 +76,7 @@ class SettingRow(SettingValue):
     type: str
     read_only: bool
     given: list[SettingValue]
-    """These are Kafka's synonyms: the values from all sources, in order of precedence."""
+    """Kafka's synonyms: the values from all sources, in order of precedence."""
     documentation: str | None
 
 

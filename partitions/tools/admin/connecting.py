@@ -35,8 +35,8 @@ WHY_SILENT: Final = (
     "that has just started waits for a majority of the voters: its log says so. Peer and admin "
     "listeners never respond to clients"
 )
-"""This is the advice for an address that accepts connections but does not respond. It lacks its
-first word: callers prepend "one", which refers to a broker that their message has mentioned."""
+"""Advice for an address that accepts connections but does not respond. It lacks its first word:
+callers prepend "one", which refers to a broker that their message has mentioned."""
 ADVICE: Final[Mapping[int, str]] = {
     ErrorCode.OFFSET_OUT_OF_RANGE: "`quorate topic describe TOPIC --offsets` shows the valid range",
     ErrorCode.UNKNOWN_TOPIC_OR_PARTITION: "`quorate topic list` lists the topics",
@@ -47,7 +47,7 @@ ADVICE: Final[Mapping[int, str]] = {
     ErrorCode.INCONSISTENT_GROUP_PROTOCOL: "the group is of another type, or its members have "
     "other assignors; `quorate group list` shows its type",
 }
-"""This advice is added to errors whose message from the broker does not say what to do."""
+"""Added to errors whose message from the broker does not say what to do."""
 ADVERTISED: Final = "do the brokers advertise addresses that you can reach?"
 _TIMED_OUT: Final = (
     ErrorCode.REQUEST_TIMED_OUT,
@@ -55,7 +55,7 @@ _TIMED_OUT: Final = (
     ErrorCode.LEADER_NOT_AVAILABLE,
     ErrorCode.COORDINATOR_NOT_AVAILABLE,
 )
-"""These codes mean that the cluster has not found a leader or a majority in time."""
+"""Errors that mean that the cluster has not found a leader or a majority in time."""
 
 
 # --- the client

@@ -31,11 +31,9 @@ class DelayTopic(NamedTuple):
     partitions: int
     target: str
     target_partitions: int | None
-    """This is the partition count of the topic to which due records are delivered. It is None if
-    that topic is deleted, or the user may not describe it."""
+    """The target's partition count; None if it is deleted, or the user may not describe it."""
     is_orphan: bool = False
-    """This is True if the topic to which this delay topic delivers its due records was deleted, and
-    a new topic has taken its name."""
+    """Whether the target was deleted, and a new topic has taken its name."""
     max_ms: int | None = None
     """A record in this delay topic may be delayed by at most this many milliseconds. It is None if
     the user may not read the topic's settings."""
@@ -46,8 +44,8 @@ class DelayedRecord(NamedTuple):
 
     due_ms: int
     room: str
-    """This is the name of the delay topic that holds the record. "Room" is a former word for a
-    delay topic, which is kept because scripts may read this field in JSON output."""
+    """The delay topic that holds the record. The field keeps its old name, because scripts may read
+    it in JSON output."""
     partition: int
     offset: int
     key: bytes | None

@@ -22,7 +22,7 @@ class Leaderships(NamedTuple):
     view of whichever broker was queried."""
 
     controller: bool
-    """This says whether the broker leads the metadata quorum."""
+    """Whether the broker leads the metadata quorum."""
     partitions: tuple[str, ...]
     """The broker leads these partitions, named as `topic-number`."""
     single: tuple[str, ...] = ()

@@ -63,8 +63,8 @@ class ProgressRow(TypedDict):
     offsets: list[OffsetRow]
     hidden_partitions: int
     failures: list[str]
-    """These messages say why the end offsets of some of the group's partitions could not be
-    fetched. The field `error_kind` classifies these failures together."""
+    """Why the end offsets of some partitions could not be fetched. `error_kind` classifies these
+    failures together."""
     error_kind: str | None
 
 

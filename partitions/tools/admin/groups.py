@@ -53,8 +53,7 @@ from partitions.tools.errors import Failed, NotFound, TimedOut, common_type
 from partitions.tools.target import step_s
 
 Plan = Goal | Mapping[TopicPartition, Goal]
-"""This says where to reset a group's offsets to, such as the earliest offset or a time: either once
-for all partitions, or separately for each."""
+"""Where to reset a group's offsets to: one goal for all partitions, or one for each."""
 
 
 LOCKED, REDELIVERED, BACKOFF = "locked", "redelivered", "backoff"

@@ -25,8 +25,7 @@ UNKNOWN = "unknown"
 that nothing can be checked."""
 QUORUMS = {QUORUM_TOPIC: "the metadata quorum", STORE_TOPIC: "the store"}
 DENIED, UNSUPPORTED = "denied", "unsupported"
-"""These are the causes for which a health check is skipped: the user lacks a permission, or a
-broker's release is too old to support the check."""
+"""Why a check is skipped: the user lacks a permission, or a broker's release is too old."""
 OUT_OF_SERVICE = (
     "damaged or out of reach (its log says which, and the cure), or lost with a former directory"
 )
@@ -40,7 +39,7 @@ class BrokerStatus(TypedDict):
     address: str | None
     reachable: bool
     reason: str | None
-    """This says why clients cannot use the broker, and is None if they can."""
+    """Why clients cannot use the broker; None if they can."""
     controller: bool
     names_controller: int | None
     draining: bool | None
@@ -76,7 +75,7 @@ class ClusterStatus(TypedDict):
     leaderless: list[str]
     under_replicated: list[str]
     behind: list[int]
-    """These are the ids of the running brokers whose replicas have not caught up."""
+    """The running brokers whose replicas have not caught up."""
     brokers: list[BrokerStatus]
     store: StoreStatus | None
 

@@ -39,8 +39,7 @@ class Risk(NamedTuple):
     cause: str
     reason: str
     brokers: list[int]
-    """These brokers are down or lagging, and hold other replicas of the partition or quorum that is
-    at risk."""
+    """The brokers that hold other replicas of the partition or quorum, and are down or lagging."""
 
 
 async def lagging(client: Client, address: Address) -> tuple[LaggingGroup, ...] | None:

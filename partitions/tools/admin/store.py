@@ -23,8 +23,7 @@ class BrokerStoreView(NamedTuple):
     voters: tuple[int, ...] = ()
     learners: tuple[int, ...] = ()
     serving: frozenset[int] = frozenset()
-    """These are the node ids of the key-value store's members that the reporting broker can reach,
-    and whose replicas are intact."""
+    """The members that the reporting broker can reach, and whose replicas are intact."""
     damage: str = ""
     """If the reporting broker's replica of the embedded key-value store is offline, this says why.
     Otherwise it is empty."""

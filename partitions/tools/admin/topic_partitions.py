@@ -35,8 +35,7 @@ class PartitionSelection(NamedTuple):
 
     topic: str
     partitions: tuple[int, ...]
-    """These are the partition numbers that the user has named. If there are none, all partitions of
-    the topic are meant."""
+    """Those that the user has named; empty for all."""
 
 
 async def existing(client: Client, wanted: Sequence[PartitionSelection]) -> list[TopicPartition]:
@@ -138,8 +137,7 @@ class Positions(NamedTuple):
 
     offsets: dict[TopicPartition, int]
     gone: set[TopicPartition]
-    """This has the partitions whose offsets were requested, but which do not exist or no longer
-    do."""
+    """Requested partitions that do not exist, or no longer do."""
     failures: dict[TopicPartition, Failed]
 
     def required(self) -> dict[TopicPartition, int]:

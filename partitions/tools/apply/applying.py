@@ -64,9 +64,8 @@ class _Run:
     def __init__(self, on_change: Callable[[Difference], object], dry_run: bool) -> None:
         self._on_change, self._dry_run = on_change, dry_run
         self.changes: set[Difference] = set()
-        """This has the changes that were already reported to the user. They are stored without the
-        old value, which a concurrent `quorate apply` may alter, so that a retried change is
-        recognized."""
+        """The changes already reported to the user. They are stored without the old value, which a
+        concurrent `quorate apply` may alter, so that a retried change is recognized."""
         self._warnings: set[str] = set()
 
     def take(self, steps: Sequence[ApplyStep]) -> None:

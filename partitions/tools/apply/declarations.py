@@ -43,8 +43,8 @@ class DeclaredSchema(NamedTuple):
     type: str
     text: str
     references: Mapping[str, tuple[str, int | None]]
-    """This maps each name that this schema imports to the subject that holds the imported schema,
-    and to its version, or None if the user has given none."""
+    """The subject and version of each name that the schema imports. The version is None if the user
+    has given none."""
     compatibility: str
     normalize: bool
 

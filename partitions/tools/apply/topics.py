@@ -48,8 +48,8 @@ class TopicComparison:
         self._client, self._declared = client, declared
         self._present = complete(described(client))
         self._counts = {name: len(partitions) for name, partitions in self._present.items()}
-        """This maps each topic to the partition count that it will have after the changes planned
-        so far. -1 stands for the cluster's default."""
+        """Each topic's partition count after the changes planned so far; -1 for the cluster's
+        default."""
         self._own = self._settings(GROUP, declared.groups)
         self._own |= self._settings(TOPIC, [x for x in declared.topics if x.name in self._present])
         has_delay_topics = any(each.target for each in declared.topics)

@@ -44,9 +44,8 @@ _OF_RPK: Final = {
     "tls.enabled": "security.protocol",
     "tls.ca": "ssl.ca.location",
 }
-"""This maps names that Redpanda's rpk accepts after `-X` to quorate's equivalents. They are
-refused with a hint, rather than ignored: if `brokers` were ignored, a command would go to
-another cluster."""
+"""quorate's equivalents of the names that Redpanda's rpk accepts after `-X`. They are refused with
+a hint, rather than ignored: if `brokers` were ignored, a command would go to another cluster."""
 _OF_COMMANDS: Final = ("enable.auto.commit", "transactional.id", "enable.partition.eof")
 """Commands ignore these settings in a client's properties file, which may be shared with an
 application.
@@ -63,11 +62,9 @@ class ClientSettings(NamedTuple):
     command-line option `-X`."""
 
     origin: str
-    """This names where these client settings come from, such as a file or a saved profile, for use
-    in messages."""
+    """Where the settings come from, such as a file or a profile; for messages."""
     settings: dict[str, str]
-    """This maps the names of Kafka client settings to their values. The names are librdkafka's,
-    except for Java's `ssl.truststore.password`."""
+    """Under librdkafka's names, except for Java's `ssl.truststore.password`."""
     ignored: tuple[str, ...] = ()
 
     def warnings(self) -> list[str]:

@@ -15,8 +15,7 @@ RENAMED: Final = {
 }
 JAAS: Final = "sasl.jaas.config"
 NEEDLESS: Final = ("ssl.truststore.type", "ssl.keystore.type")
-"""These settings are dropped, because a key store's or trust store's type is read from its
-content."""
+"""Dropped, because the type of a key store or trust store is read from its content."""
 _WITHOUT_EFFECT: Final = re.compile(
     r"ssl\.(protocol|enabled\.protocols|provider|(key|trust)manager\.algorithm"
     r"|secure\.random\.implementation|engine\.factory\.class)|security\.providers"

@@ -17,7 +17,7 @@ TESTED_PYTHONS: Final = ((3, 11), (3, 12), (3, 13), (3, 14))
 """In these versions of Python, an `SSLContext` begins with the pointer to OpenSSL's context. When
 you add a version, run `tests/platforms/openssl_pointer.py` with it."""
 _SET_SIGALGS_LIST: Final = 98
-"""This is the `SSL_CTX_ctrl` command behind the macro `SSL_CTX_set1_sigalgs_list`."""
+"""The `SSL_CTX_ctrl` command behind the macro `SSL_CTX_set1_sigalgs_list`."""
 
 
 def load_provider(name: str) -> None:

@@ -27,10 +27,10 @@ class Profile(NamedTuple):
 
     name: str
     settings: dict[str, str]
-    """These are the Kafka client's settings, including `bootstrap.servers`."""
+    """The Kafka client's settings, including `bootstrap.servers`."""
     meta: dict[str, str]
-    """These are the settings with which `quorate meta` connects to a key-value store. Their keys
-    are the names of the equivalent environment variables, such as QUORATE_META."""
+    """How `quorate meta` connects to a key-value store. Their keys are the names of the equivalent
+    environment variables, such as QUORATE_META."""
 
 
 def directory() -> Path:

@@ -33,8 +33,8 @@ class RegistrySettings(NamedTuple):
     variable, and the URLs given there. They are validated only if the command needs a registry."""
     settings: tuple[tuple[str, str], ...] = ()
     is_default: bool = False
-    """This is True if the registry's default URL applies: no URL is configured anywhere, and the
-    cluster is at the local address of `quorate dev`."""
+    """Whether the default URL applies: none is configured anywhere, and the cluster is at the local
+    address of `quorate dev`."""
 
 
 def name_of(written: str, renamed: Mapping[str, str]) -> str | None:

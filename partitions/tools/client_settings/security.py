@@ -28,7 +28,7 @@ from raftlog.system import secret_file
 PROTOCOLS: Final = ("plaintext", "ssl", "sasl_plaintext", "sasl_ssl")
 MECHANISMS: Final = ("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "OAUTHBEARER", "GSSAPI")
 PROVIDERS: Final = frozenset(["", "default", "base", "legacy"])
-"""These OpenSSL providers make no difference to a connection, so they need not be loaded."""
+"""OpenSSL providers that make no difference to a connection, and so need not be loaded."""
 CURVES: Final = "ssl.curves.list"
 CURVE_NAMES: Final = {
     "p-256": "prime256v1",
@@ -36,7 +36,7 @@ CURVE_NAMES: Final = {
     "p-384": "secp384r1",
     "p-521": "secp521r1",
 }
-"""This maps aliases of curves to the one name by which Python's `ssl` knows each."""
+"""Aliases of curves, each with the one name that Python's `ssl` knows."""
 YES, NO = ("true", "t", "1"), ("false", "f", "0")
 OAUTH: Final = "sasl.oauthbearer."
 ASSERTION: Final = f"{OAUTH}assertion."

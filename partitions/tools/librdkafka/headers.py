@@ -27,9 +27,9 @@ class StoredHeaders:
     def __init__(self, target: Target) -> None:
         self._target = target
         self._fetched: dict[tuple[TopicPartition, int], Any] = {}
-        """This caches the headers of all records in the last Fetch response, by partition and
-        offset. If librdkafka cannot decode one record's header names, the next records probably
-        need this too."""
+        """The headers of all records in the last Fetch response, by partition and offset. If
+        librdkafka cannot decode one record's header names, the next records probably need this
+        too."""
 
     def of(self, message: Message) -> Any:
         """Return the headers of a consumed message. Fail if its leader does not send the record."""

@@ -28,7 +28,7 @@ _SIGNS_CERTIFICATES: Final = x509.KeyUsage(
 
 
 class Authority:
-    """This is a new CA. Its key is never stored, so nobody can issue further certificates later."""
+    """A new CA. Its key is never stored, so nobody can issue further certificates later."""
 
     def __init__(self) -> None:
         self._key = ec.generate_private_key(ec.SECP256R1())

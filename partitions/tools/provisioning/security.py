@@ -28,9 +28,9 @@ from raftlog import system
 
 FOLDER: Final = "security"
 ADMIN: Final = "admin"
-"""This is the cluster's super user, who may do everything."""
+"""The cluster's super user."""
 ALICE: Final = "alice"
-"""This user has full access to topics, groups and transactional ids that begin with `alice-`."""
+"""A user with full access to the topics, groups and transactional ids that begin with `alice-`."""
 USERS: Final = (ADMIN, ALICE)
 PREFIX: Final = f"{ALICE}-"
 MECHANISM: Final = ScramMechanism.SCRAM_SHA_256.title

@@ -59,11 +59,9 @@ class RegistryAccess:
     timeout_s: float
     tls: ssl.SSLContext | None = None
     authorization: str | None = field(default=None, repr=False)
-    """This is the Authorization header for the registry's own credentials, sent with every
-    request."""
+    """The Authorization header with the registry's own credentials, sent with every request."""
     kafka_authenticator: Callable[[], Authenticator | None] = lambda: None
-    """This returns the user's Kafka credentials, which are only sent after the registry responds
-    with 401."""
+    """Returns the user's Kafka credentials, which are only sent after a 401 from the registry."""
     inherits: bool = False
     """Whether the user has configured SASL_INHERIT, Confluent's setting for using the Kafka
     credentials for the schema registry too. They may then be sent even without TLS."""

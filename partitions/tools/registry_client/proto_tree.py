@@ -18,12 +18,11 @@ class ProtoFile(NamedTuple):
     """A .proto file to register: one in the user's folder, or one that such a file imports."""
 
     name: str
-    """This is the file's relative path, as an import statement spells it."""
+    """The relative path, as an import statement spells it."""
     path: Path
     text: str
     imports: list[str]
-    """This lists the files that this .proto file imports, except for Protobuf's well-known ones,
-    which every schema registry has."""
+    """Without Protobuf's well-known files, which every schema registry has."""
 
 
 def read_tree(root: Path, import_paths: Sequence[Path]) -> list[ProtoFile]:

@@ -30,7 +30,7 @@ from raftlog.engine.network.certificates import Certificate, parse_certificate
 CONNECT_S: Final = 3.0
 AT_ONCE_MAX: Final = 32
 HIDDEN: Final = "(hidden)"
-"""This placeholder replaces a secret that is set, since brokers do not reveal its value."""
+"""Stands for a secret that is set, since brokers do not reveal its value."""
 
 
 class _Port(NamedTuple):

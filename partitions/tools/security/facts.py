@@ -17,7 +17,7 @@ class AllowingAcl(NamedTuple):
     principal: str
     operation: str
     resource: str
-    """This is the resource type, such as `topic`, `group` or `cluster`."""
+    """The resource type, such as `topic`, `group` or `cluster`."""
     name: str
     prefix: bool = False
 
@@ -26,11 +26,9 @@ class BrokerFacts(NamedTuple):
     """One broker's settings, and the certificates that its ports present."""
 
     settings: BrokerSettings
-    """This is the broker's configuration. For a secret, such as a password, it only shows whether
-    one is set."""
+    """Of a secret, such as a password, they only show whether it is set."""
     certificates: Mapping[str, Certificate] = MappingProxyType({})
-    """This has the certificate of each TLS listener that accepted a connection, by listener
-    name."""
+    """By name, for each TLS listener that accepted a connection."""
 
 
 class Facts(NamedTuple):
@@ -41,4 +39,4 @@ class Facts(NamedTuple):
     brokers: Mapping[int, BrokerFacts]
     acls: tuple[AllowingAcl, ...] = ()
     users: Mapping[str, int] = MappingProxyType({})
-    """This maps each user to the lowest SCRAM iteration count among its credentials."""
+    """The lowest SCRAM iteration count among each user's credentials."""

@@ -22,7 +22,7 @@ UNITS: Final[Mapping[str, str]] = {
     "controller_mutation_rate": "/s",
     "connection_creation_rate": "/s",
 }
-"""This maps the name of each quota to its unit."""
+"""By name of the quota."""
 FACTORS: Final[Mapping[str, int]] = {
     "": 1,
     "k": 10**3,
@@ -33,8 +33,7 @@ FACTORS: Final[Mapping[str, int]] = {
     "Gi": 2**30,
 }
 KINDS: Final = {"user": "user", "client_id": "client-id", "ip": "ip"}
-"""This maps the options of `quorate quota` that select a user, a client id or an IP address to
-Kafka's quota entity types."""
+"""Kafka's quota entity type for each option of `quorate quota` that selects clients."""
 
 
 class QuotaOwner(NamedTuple):
@@ -56,7 +55,7 @@ class QuotaRow(TypedDict):
     quota: str
     value: float
     text: str
-    """This is the limit formatted with its unit, such as `10MB/s`."""
+    """The limit with its unit, such as `10MB/s`."""
 
 
 def parse(name: str, text: str) -> float:

@@ -21,7 +21,7 @@ SHOWN_MAX: Final = 5
 only counts the rest."""
 EVERYBODY: Final = ("User:*", "User:ANONYMOUS")
 HARMLESS: Final = ("describe", "describe-configs")
-"""These ACL operations reveal names and settings, but no records."""
+"""ACL operations that reveal names and settings, but no records."""
 
 
 class Finding(NamedTuple):
@@ -30,8 +30,7 @@ class Finding(NamedTuple):
     problem: str
     advice: str
     brokers: tuple[int, ...] = ()
-    """This has the ids of the brokers that have this security gap. It is empty if the gap concerns
-    the whole cluster."""
+    """The brokers that have this gap; empty if it concerns the whole cluster."""
 
 
 Open = Iterator[tuple[str, str]]

@@ -127,8 +127,7 @@ class SchemaHistory(NamedTuple):
     written: list[SchemaVersion]
     unwritten: list[SchemaVersion]
     of_subject: set[SchemaVersion]
-    """This has the schema versions that are registered under the topic's own subject, such as
-    `orders-value`."""
+    """The versions registered under the topic's own subject, such as `orders-value`."""
 
 
 class TopicSchemas:

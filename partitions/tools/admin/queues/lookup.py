@@ -33,7 +33,7 @@ class ShareQueue(NamedTuple):
     topic: str
     group: str
     dead_letter_topic: str | None
-    """This is None if the dead-letter topic does not exist, or is hidden from the user."""
+    """None if the topic does not exist, or is hidden from the user."""
 
 
 async def dead_letter_topics(client: Client, groups: Collection[str]) -> dict[str, str]:

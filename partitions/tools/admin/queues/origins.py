@@ -40,7 +40,7 @@ class Return(NamedTuple):
     back."""
 
     dead_letter: int
-    """This is the offset of the message's dead letter in the dead-letter topic."""
+    """The offset in the dead-letter topic."""
     topic_partition: TopicPartition
     message: Record
 

@@ -34,10 +34,10 @@ class Offsets(NamedTuple):
 
     first: int
     start: int
-    """This is the first offset that the share group has not finished."""
+    """The first offset that the share group has not finished."""
     end: int
     lag: int
-    """This counts the offsets that the share group has not finished, as Kafka's lag does."""
+    """The number of unfinished offsets, as in Kafka."""
     passed: int = 0
     """If records were deleted from the log before the share group reached them, this counts the
     offsets from the group's stored start offset up to the log start offset. Otherwise it is 0."""
@@ -67,11 +67,10 @@ class Backlog(NamedTuple):
     leader reports them."""
 
     open: int
-    """This counts the offsets that are still in the log, and that the share group has not finished.
-    Unlike the group's lag, it leaves out deleted offsets."""
+    """The number of unfinished offsets that are still in the log. The lag also counts deleted
+    ones."""
     expired: int
-    """This counts the offsets that were deleted from the log, for example by retention, before the
-    share group had finished their records."""
+    """The number of offsets that were deleted unfinished, for example by retention."""
     limit: str | None = None
     """If the partition's leader gives the share group's members no further records because a limit
     is reached, this describes that limit. Otherwise it is None."""

@@ -94,8 +94,7 @@ class ReplayOutcome:
     bytes: int = 0
     stayed: int = 0
     reasons: list[Stayed] = field(default_factory=list)
-    """This lists the first NAMED_MAX dead letters that could not be sent back, each with the
-    reason."""
+    """The first NAMED_MAX dead letters that could not be sent back, and why."""
     not_deleted: str = ""
     """If the dead letters that were sent back to their topics could not be deleted from the
     dead-letter topic, this says why. They will not be sent again, because they are durably recorded
@@ -159,9 +158,8 @@ class Replay:
         self._producer_id: int | None = None
         self._sequences = Counter[TopicPartition]()
         self._closed: dict[TopicPartition, ClientError] = {}
-        """This maps each partition that has refused a batch of returned dead letters, for a reason
-        unrelated to its records, to the error. No more dead letters are produced to those
-        partitions."""
+        """Partitions that have refused a batch for a reason unrelated to its records. No more dead
+        letters are produced to those partitions."""
         self.outcome = ReplayOutcome()
 
     async def run(self) -> ReplayOutcome:

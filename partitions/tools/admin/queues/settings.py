@@ -15,8 +15,7 @@ OPTIONS: Final = {
     "backoff_factor": "share.redelivery.backoff.factor",
     "backoff_max": "share.redelivery.backoff.max.ms",
 }
-"""This maps the short option names with which users configure a queue (a topic that a share group
-reads) to the names of that share group's settings."""
+"""The share group's setting behind each option of a queue."""
 OF_DEAD_LETTERS: Final = {
     "errors.deadletterqueue.group.enable": "true",
     "retention.ms": "-1",

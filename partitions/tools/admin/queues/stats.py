@@ -33,8 +33,7 @@ class QueueStats(TypedDict):
     done: int
     expired: int
     dead: int | None
-    """This counts the records in the share group's dead-letter topic that have not been sent back
-    to their topics. It is None if the group has no dead-letter topic."""
+    """Dead letters that have not been sent back; None if the group has no dead-letter topic."""
     workers: int
     backoff: int | None
     delayed: int

@@ -53,14 +53,13 @@ class JournalEntry(NamedTuple):
     as the metadata of a consumer group's committed offset."""
 
     bounds: list[int]
-    """These are the alternating starts and ends of the offset ranges whose dead letters are not
-    sent back yet. The last range has no end: [3, 5, 9] means 3, 4, and all from 9 on."""
+    """Alternating starts and ends of the offset ranges whose dead letters are not sent back yet.
+    The last range has no end: [3, 5, 9] means 3, 4, and all from 9 on."""
     intent: Intent | None = None
     previous_page: str = ""
     postponed: tuple[Intent, ...] = ()
-    """This lists batches of dead letters that may or may not have been written back to their
-    topics, because the processes that were producing them crashed. Those topics have been
-    unavailable or have denied access since."""
+    """Batches that may or may not have been written back to their topics, because the process that
+    was producing them crashed. Those topics have been unavailable or have denied access since."""
 
     def encode(self) -> str | None:
         """Encode this record of which dead letters were sent back as text, for the metadata of a

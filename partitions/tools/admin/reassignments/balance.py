@@ -44,8 +44,8 @@ class Seen(NamedTuple):
     is_draining: bool
     sizes: Mapping[TopicAndPartition, int]
     available_bytes: int | None = None
-    """This is how much free disk space the broker has beyond the reserve that it needs in order to
-    accept writes, or None if it does not report its free space."""
+    """Free disk space beyond the reserve that the broker needs to accept writes; None if it does
+    not report that."""
 
 
 def situation(

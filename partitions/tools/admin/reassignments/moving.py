@@ -45,12 +45,11 @@ class ClusterLayout(NamedTuple):
 
     nodes: Mapping[int, PlacementBroker]
     replicas: Mapping[TopicAndPartition, tuple[int, ...]]
-    """This maps each partition to the brokers that will hold its replicas once any running
-    reassignment has finished, with the preferred leader first."""
+    """The assignment once running reassignments have finished, with the preferred leader first."""
     leaving: Mapping[TopicAndPartition, frozenset[int]] = MappingProxyType({})
-    """This has the brokers that each moving partition is leaving."""
+    """The brokers that each moving partition is leaving."""
     arriving: Mapping[TopicAndPartition, frozenset[int]] = MappingProxyType({})
-    """This has the brokers that each moving partition is being copied to."""
+    """The brokers that each moving partition is being copied to."""
 
     def holders(self, partition: TopicAndPartition) -> set[int]:
         """Return the brokers that hold a partition's replicas. During a reassignment, these are the

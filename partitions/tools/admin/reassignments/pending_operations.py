@@ -22,8 +22,7 @@ from partitions.tools.notices import note
 from partitions.wire import list_wishes
 
 DECOMMISSION, REPLACE, RE_REPLICATE = "decommission", "replace", "refill"
-"""These are the names, in requests and in JSON output, of the long-running operations that the
-controller carries out on a whole broker. `refill` means re-replicating its lost data."""
+"""The kinds of pending operations, as requests and JSON output name them."""
 COUNTING_S = 3.0
 """A command waits at least this many seconds, even with a shorter `--wait`, for the controller
 to count the partitions that an operation must move. If there are none, the command can report

@@ -23,7 +23,7 @@ PROGRESS_S = 5.0
 interval, in seconds."""
 
 Sizes = Mapping[int, Mapping[TopicAndPartition, int]]
-"""This maps each broker's id to the size in bytes of each of its replicas."""
+"""The bytes of each replica, by broker."""
 
 
 class MoveSample(NamedTuple):
@@ -32,10 +32,10 @@ class MoveSample(NamedTuple):
 
     at_s: float
     left: Mapping[TopicAndPartition, int]
-    """This maps each moving partition to the bytes that its new replicas still have to copy. A
-    partition is left out if its size on its leader is unknown."""
+    """The bytes that each moving partition's new replicas still have to copy. A partition is left
+    out if its size on its leader is unknown."""
     copied: Mapping[TopicAndPartition, int]
-    """This maps each moving partition to the bytes that its new replicas have copied so far."""
+    """The bytes that they have copied so far."""
 
 
 class Pace(NamedTuple):
@@ -44,11 +44,10 @@ class Pace(NamedTuple):
 
     bytes_left: int
     bytes_per_s: int | None
-    """This is the rate at which the new replicas of reassigned partitions receive data. It is None
-    until their sizes have been measured twice."""
+    """How fast the new replicas receive data; None until their sizes have been measured twice."""
     seconds_left: int | None
-    """This estimates when the reassignments will finish. It is None until the new replicas' sizes
-    have been measured twice, or if they are not gaining on their leaders."""
+    """An estimate; None until the sizes have been measured twice, or if the new replicas are not
+    gaining on their leaders."""
 
 
 def compare(

@@ -24,7 +24,7 @@ class StoredPartition(NamedTuple):
     start: int
     end: int
     newest_ms: int | None
-    """This is the largest timestamp in the partition's last stored segment, or None if unknown."""
+    """The largest timestamp in the last stored segment; None if unknown."""
 
 
 class StoredTopic(NamedTuple):
@@ -36,8 +36,7 @@ class StoredTopic(NamedTuple):
     partition_count: int
     settings: Mapping[str, str]
     partitions: Mapping[int, StoredPartition]
-    """This maps partition numbers to the offset ranges that the object store holds. It has only the
-    partitions that were asked about, and whose manifest (their list of uploaded segments) is
+    """The stored offset range of each partition that was asked about, and whose manifest is
     intact."""
     problems: tuple[str, ...]
     """Each message describes a partition whose manifest (its list of uploaded segments in the

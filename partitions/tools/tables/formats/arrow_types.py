@@ -30,38 +30,32 @@ class TypeTag(StrEnum):
     """A fact about a column's values that its Arrow type cannot express."""
 
     MIXED = auto()
-    """This tag marks a table column that is JSON because its values have several types."""
+    """JSON, because the values have several types."""
     ALIKE = auto()
-    """This tag marks a table column that is JSON because the names of its nested fields differ only
-    in case, which SQL ignores. The text attached to the tag lists those names."""
+    """JSON, because names of nested fields differ only in case, which SQL ignores. The tag's text
+    lists those names."""
     EMPTY = auto()
-    """This tag marks a table column that is JSON because all the objects from which its type was
-    inferred were empty (`{}`)."""
+    """JSON, because all objects from which the type was inferred were empty (`{}`)."""
     NUMBER = auto()
-    """This tag marks a table column that holds numbers as text, because they may not fit any
-    numeric type. The text attached to the tag is the decimal scale that their schema declares."""
+    """Numbers as text, because they may not fit any numeric type. The tag's text is the decimal
+    scale that their schema declares."""
     AS_TEXT = auto()
-    """This tag marks a table column that the user has declared as JSON. Its values are returned as
-    plain strings, instead of in Arrow's JSON type."""
+    """Declared as JSON by the user, and returned as plain strings instead of Arrow's JSON type."""
     LARGE = auto()
-    """This tag marks a table column of integers so large that a double would round some of them."""
+    """Integers so large that a double would round some of them."""
     MEASURED = auto()
-    """This tag marks a decimal column whose precision does not come from a schema, but from the
-    digits of the values that were examined to infer its type."""
+    """Decimals whose precision comes from the digits of the examined values, not from a schema."""
     BASE64 = auto()
-    """This tag marks a column of Kafka Connect's Decimal type, whose values JSON may carry as
-    base64 strings."""
+    """Kafka Connect's Decimal, which JSON may carry as base64 strings."""
     FAR = auto()
-    """This tag marks a table column with times outside the 584 years that 64 bits of nanoseconds
-    cover."""
+    """Times outside the 584 years that 64 bits of nanoseconds cover."""
     FINE = auto()
-    """This tag marks a table column with times that have digits below the microsecond."""
+    """Times with digits below the microsecond."""
     CUT = auto()
-    """This tag marks a table column whose times are truncated to microseconds, and so lose
-    digits."""
+    """Times that lose digits, because they are truncated to microseconds."""
     NO_UNIT = auto()
-    """This tag marks a table column that the user has declared as SQL's `timestamp`, which does not
-    say whether a number in a record means seconds, milliseconds or another unit."""
+    """Declared as SQL's `timestamp`, which does not say whether a number in a record means seconds,
+    milliseconds or another unit."""
 
 
 def tagged(kind: pa.DataType, tag: TypeTag, detail: str = "") -> pa.DataType:

@@ -31,8 +31,7 @@ from partitions.tools.tables.formats.merging import merged
 from partitions.tools.tables.formats.selection import Selection, is_selected, within
 
 NotFinite: Final = msgspec.Raw
-"""This type holds NaN or an infinity from a JSON value as its original text, because the JSON
-library, msgspec, would write such a float as null."""
+"""NaN or an infinity as its original text, because msgspec would write such a float as null."""
 SCALARS: Final = {
     NotFinite: pa.float64(),
     bool: pa.bool_(),

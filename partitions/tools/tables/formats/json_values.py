@@ -241,9 +241,8 @@ def _checker(kind: pa.DataType, path: Path) -> Callable[[Any], Any]:
 
 
 Ways = dict[type, Callable[[Any], Any]]
-"""This maps each Python type of parsed JSON (such as str or int) that a table column accepts to a
-function that converts a value of that type for Arrow. The function returns None if the value does
-not fit the column."""
+"""A converter to Arrow for each Python type of parsed JSON that a column accepts. The function
+returns None if the value does not fit the column."""
 
 
 def _nested_ways(kind: pa.DataType, path: Path) -> Ways:

@@ -96,8 +96,7 @@ class VersionField:
     aliases: tuple[str, ...] = ()
     number: int | None = None
     default: pa.Array | None = None
-    """This is the field's default value, as an Arrow array of one element. A reader uses it if a
-    record lacks the field."""
+    """An array of one element. A reader uses it if a record lacks the field."""
 
 
 class VersionPart(NamedTuple):

@@ -93,8 +93,7 @@ class Fields(ConversionStep):
     adding fields with default values."""
 
     sources: dict[str, tuple[str, ConversionStep]]
-    """This maps each field of the resulting Arrow struct to the field of the input struct that it
-    comes from, and to the conversion of that field's values."""
+    """For each field of the result, the input field that it comes from, and its conversion."""
     defaults: dict[str, pa.Array]
 
     def type(self, kind: pa.DataType) -> pa.DataType:
