@@ -87,8 +87,8 @@ CHECKERS: Final = {
     "mutex": Checker("the lock is linearizable", _mutex),
     "set-full": Checker("no element is lost", _set),
 }
-"""These checkers are only used to analyze history files. Each is listed under the name that Jepsen,
-Knossos and elle-cli use for it."""
+"""Checkers that only analyze history files, under the names that Jepsen, Knossos and elle-cli
+use."""
 ALIASES: Final = {"list-append": "append"}
 NAMES: Final[dict[str, Any]] = PluginTable({**WORKLOADS, **ALIASES, **CHECKERS})
 WITH_INITIAL: Final = ("register", "cas-register", "multi-register")

@@ -71,8 +71,8 @@ OF_THE_RUN: Final = (
     TIERING,
     ADMINISTRATION,
 )
-"""These keys of a run's statistics (`Verdict.figures`) cannot be derived from its history. When a
-stored history is checked again, their values are copied from the stored results."""
+"""Keys of `Verdict.figures` that cannot be derived from the history. When a stored history is
+checked again, their values are copied from the stored results."""
 log = logging.getLogger(__name__)
 
 
@@ -84,8 +84,8 @@ class RunOptions(NamedTuple):
     plan: LivePlan
     nodes: int = NODES
     links: str | None = None
-    """This selects how network faults are injected: `namespaces` (Linux network namespaces) or
-    `proxies` (TCP proxies). None selects the best one that this machine supports."""
+    """How network faults are injected: `namespaces` (Linux network namespaces) or `proxies` (TCP
+    proxies). None selects the best one that this machine supports."""
     mutants: Sequence[str] = ()
     """Names of deliberate bugs to add to the nodes."""
     consistency_model: str | None = None

@@ -80,7 +80,7 @@ class RunContext(ABC):
         self.workload = workload
         self.rate = rate
         self.healed = False
-        """This is true once all nodes are up and no more faults will come."""
+        """True once all nodes are up and no more faults will come."""
         self.recovery_s = RECOVERY_S
         self.expects = expects_of(workload)
         self.awaited = Awaited(self.expects)

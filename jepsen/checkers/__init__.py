@@ -1,4 +1,4 @@
-"""This package has the checkers, which find anomalies in the history of a test run.
+"""The checkers, which find anomalies in the history of a test run.
 
 Most checkers are for one kind of workload:
 

@@ -19,7 +19,7 @@ SHOWN_MAX: Final = 200
 """An anomaly's description shows at most this many characters of a value."""
 
 Answers = Callable[[Any, Any], bool]
-"""This tests whether a result (second argument) answers a request. Both are as read from JSON."""
+"""Whether a result (second argument) answers a request. Both are as read from JSON."""
 
 
 def shown(value: Any) -> str:
@@ -29,7 +29,7 @@ def shown(value: Any) -> str:
 
 
 class Requests:
-    """This compares the result of each successful operation with its invocation."""
+    """Compares the result of each successful operation with its invocation."""
 
     def __init__(self, answers: Mapping[str, Answers]) -> None:
         """`answers` maps an operation's name to a predicate that says whether a result matches its
@@ -38,8 +38,8 @@ class Requests:
         self._asked: dict[int | str, Any] = {}
         self._wrong: list[str] = []
         self.count = 0
-        """This counts the successful operations whose result does not match their request, such as
-        a read that returns another key."""
+        """Successful operations whose result does not match their request, such as a read that
+        returns another key."""
 
     def read(self, history: Iterable[Op]) -> None:
         """Check the next lines of the history. A request or result of None is not compared."""

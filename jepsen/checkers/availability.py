@@ -1,5 +1,4 @@
-"""This checker measures write outages in a test's history: for how long the system under test
-accepted no writes during each fault, and after the fault was healed.
+"""Measures for how long the system accepted no writes, during each fault and after its heal.
 
 Slow recovery is only reported, because systems do not promise a recovery time. A system that does
 not recover at all fails the test with the anomaly `stuck`.
@@ -34,14 +33,16 @@ seconds. The time in which nobody tries that key does not count as an outage."""
 
 
 class Row(NamedTuple):
-    """This is one line in a test report's table of outages: the longest time for which any key
-    accepted no write during a set of simultaneous faults, and after their heal. A duration of None
-    means that writes did not recover."""
+    """A line of the report's table of outages, for one set of simultaneous faults.
+
+    It has the longest times for which any key accepted no write. A duration of None means that
+    writes did not recover.
+    """
 
     fault: str
     whom: str
     without_writes_s: float | None
-    """This is the longest time without a successful write between the fault and its heal."""
+    """Between the fault and its heal."""
     writes_after_heal_s: float | None
 
 
@@ -55,8 +56,7 @@ def judge(history: Iterable[Op]) -> Verdict:
 
 
 class _Failures(NamedTuple):
-    """This describes consecutive failed writes of one key: when the first was invoked, when the
-    last completed, and how many there were."""
+    """One key's failed writes in a row: the first invocation, the last completion, the count."""
 
     begun: int
     ended: int
@@ -64,7 +64,7 @@ class _Failures(NamedTuple):
 
 
 class _WritesSince:
-    """This measures each key's outages from one moment on: the start of a fault, or its heal."""
+    """Measures each key's outages from one moment on: the start of a fault, or its heal."""
 
     def __init__(self, moment: int, invoked_since: int) -> None:
         """Measure outages from the time `moment` on. A successful write is ignored if it was
@@ -77,21 +77,21 @@ class _WritesSince:
         self._invoked_since = invoked_since
         self._tried: dict[Hashable, int] = {}
         self._took: dict[Hashable, int] = {}
-        """This has the time of each key's first successful write; `_took_last` has the last one."""
+        """The time of each key's first successful write; `_took_last` has the last one."""
         self._took_last: dict[Hashable, int] = {}
         self._failing: dict[Hashable, tuple[int, int]] = {}
-        """This has the times of each key's first and last failed attempt since its last success."""
+        """The times of each key's first and last failed attempt since its last success."""
         self.attempts: dict[Hashable, Op] = {}
-        """This has the invocation of each key's last failed write."""
+        """The invocation of each key's last failed write."""
         self._longest_gap = 0
-        """This is the longest outage, in nanoseconds, of a key that had already accepted a write:
-        the time for which clients then tried to write it without success."""
+        """The longest time, in nanoseconds, for which clients tried in vain to write a key that had
+        already accepted a write."""
         self._failures: dict[Hashable, _Failures] = {}
-        """This maps each key to its current series of consecutive failed writes. A series ends with
-        a success, or when the clients stop trying that key and write others."""
+        """Each key's current series of failed writes. A series ends with a success, or when the
+        clients stop trying that key and write others."""
         self._longest_left = 0
-        """This is the longest time, in nanoseconds, for which clients tried in vain to write a key
-        and then moved on to other keys. It only covers keys that had no successful write yet."""
+        """The longest time, in nanoseconds, for which clients tried in vain to write a key without
+        any successful write yet, and then moved on to other keys."""
 
     def succeed(self, invoke: Op, keys: list[Hashable], ended: int) -> None:
         """Record a successful write of the keys, and the length of any outage that it ends."""
@@ -196,12 +196,12 @@ class _WritesSince:
 
 @dataclass(slots=True)
 class _FaultSet:
-    """This tracks faults that are active at the same time, and the outages that they cause."""
+    """Faults that are active at the same time, and the outages that they cause."""
 
     began: list[tuple[str, Any]] = field(default_factory=list)
     since: _WritesSince | None = None
-    """This measures the write outages from the start of the latest fault until the heal begins. It
-    is None outside that period."""
+    """The outages from the start of the latest fault until the heal begins; None outside that
+    period."""
     without_writes_s: float | None = None
     healed: _WritesSince | None = None
 
@@ -222,18 +222,18 @@ class _FaultSet:
 
 
 class Recovery:
-    """This checks availability and recovery incrementally, as parts of a history arrive."""
+    """Checks availability and recovery incrementally, as parts of a history arrive."""
 
     def __init__(self, expects: Expects = UNDECLARED) -> None:
         self._expects = expects
         self.fault_sets = [_FaultSet(healed=_WritesSince(0, 0))]
-        """This has one item for each set of simultaneous faults, in order of time. An extra first
-        item stands for the time before any fault, when a system may be stuck too."""
+        """In order of time. An extra first item stands for the time before any fault, when a system
+        may be stuck too."""
         self._open: dict[int | str, tuple[Op, list[Hashable]]] = {}
-        """This maps each process to its operation in progress and the keys that it writes. For a
-        write, the keys end with `WHOLE`, the pseudo-key for the system as a whole."""
+        """Each process's operation in progress, and the keys that it writes. For a write, the keys
+        end with `WHOLE`, the pseudo-key for the system as a whole."""
         self._written = 0
-        """This is the time at which the last write was invoked."""
+        """When the last write was invoked."""
         self._now = 0
 
     def read(self, history: Iterable[Op]) -> None:

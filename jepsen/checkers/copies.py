@@ -49,41 +49,35 @@ def judge(history: Iterable[Op], shift: int, *, once: bool = False) -> Verdict:
 
 
 class _Seen:
-    """This collects what a history's sends, polls and `copy` operations (consume, then produce to
-    another partition) show about each partition."""
+    """What a history's sends, polls and `copy` operations show about each partition."""
 
     def __init__(self, history: Iterable[Op]) -> None:
         self.sent: defaultdict[int, dict[Any, Op]] = defaultdict(dict)
-        """This maps a partition and a record's value to the invocation of the record's send, unless
-        that send failed."""
+        """The invocation of each send that did not fail, by partition and value."""
         self.early: dict[tuple[int, Any], Op] = {}
-        """This maps a partition and a record's value to the first operation that saw the record
-        there before any send of it had completed."""
+        """By partition and value, the first operation that saw the record before any send of it had
+        completed."""
         self.told: defaultdict[int, dict[int, Any]] = defaultdict(dict)
-        """This maps a partition and a record's value to the offset with which the record's send was
-        acknowledged."""
+        """The offset with which each send was acknowledged, by partition and value."""
         self.logs: defaultdict[int, dict[int, Any]] = defaultdict(dict)
-        """This maps a partition and an offset to the value that was polled there when all
-        partitions were read at the end of the test."""
+        """The values of the final read, by partition and offset."""
         self.copiers: dict[tuple[int, Any], int] = {}
         """For each partition and record value, this counts the successful `copy` operations
         (consume, then produce to another partition) that polled the record."""
         self.unknown = 0
-        """This counts the `copy` operations with an unknown outcome. The history does not show
-        which records they polled, so each may have added one more copy of any record."""
+        """The number of `copy` operations with an unknown outcome. The history does not show which
+        records they polled, so each may have added one more copy of any record."""
         self.known: defaultdict[int, dict[int, Any]] = defaultdict(dict)
-        """This maps a partition and an offset to the value that a successful send or poll saw
-        there."""
+        """The values that successful sends and polls saw, by partition and offset."""
         self.found: list[Found] = []
-        """This collects the anomalies that show within a single operation."""
+        """Anomalies that show within a single operation."""
         self.last_poll: Mention | None = None
         self._next: defaultdict[int | str, dict[int, int]] = defaultdict(dict)
-        """This maps each client process and partition to the offset that the process should poll
-        next."""
+        """The offset that each process should poll next, by partition."""
         self._taken: set[tuple[int, int]] = set()
-        """This has the partition and offset of every acknowledged send."""
+        """The partition and offset of every acknowledged send."""
         self._idle: dict[int | str, bool] = {}
-        """This records for each process whether its last poll succeeded without records."""
+        """For each process, whether its last poll succeeded without records."""
         for _, _, _, invoke, end in spans(history):
             self._observe(invoke, end)
 
@@ -161,8 +155,7 @@ class _Seen:
 
 
 class _Pair:
-    """This compares a source partition with the target partition to which clients have copied its
-    records. Iterating over it yields the anomalies."""
+    """Yields the anomalies between a source partition and the target that it was copied to."""
 
     def __init__(self, seen: _Seen, key: int, shift: int, once: bool) -> None:
         self._seen = seen
@@ -173,15 +166,15 @@ class _Pair:
         self.place = {value: position for position, value in enumerate(source)}
         self.target = [value for _, value in sorted(seen.logs[key + shift].items())]
         self.copies = dict.fromkeys(value for value in self.target if value in self.place)
-        """This has the values of the source partition's records that were found in the target
-        partition, in the order of their first appearance there."""
+        """The source's values that are in the target, in the order of their first appearance
+        there."""
         self._complete = seen.complete()
         told = seen.told[key + shift] if self._complete else ()
         copied = (self.place[value] for value in (*self.copies, *told) if value in self.place)
         self._reached = max(copied, default=-1)
         self.left = sum(self.place.get(value, -1) > self._reached for value in seen.told[key])
-        """This counts the acknowledged source records that come after the last copied one. They do
-        not count as lost, because the test may have ended before they were copied."""
+        """The number of acknowledged source records after the last copied one. They do not count as
+        lost, because the test may have ended before they were copied."""
         self._shift = shift
         self.losses: list[Loss] = []
 

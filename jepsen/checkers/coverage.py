@@ -31,11 +31,11 @@ def doubt_tiering(verdict: Verdict) -> None:
 
 
 class Coverage:
-    """This compares a history's successful operations with what its workload expects to test."""
+    """Compares a history's successful operations with what its workload expects to test."""
 
     def __init__(self, expects: Expects = UNDECLARED) -> None:
         self.faults: list[Op] = []
-        """This collects the nemesis's lines: the faults and their heals."""
+        """The nemesis's lines: the faults and their heals."""
         self._expects = expects
         self._counts = {"all": 0, "writes": 0, "reads": 0}
         self._tried: set[str] = set()
@@ -43,21 +43,20 @@ class Coverage:
         self._tried_keys: set[Hashable] = set()
         self._written_keys: set[Hashable] = set()
         self._met: dict[str, int] = {}
-        """This maps each requirement in `Expects.needs` (a test that some successful operation must
-        pass) to the time at which an operation last passed it."""
+        """When an operation last met each requirement of `Expects.needs`."""
         self._attempted = dict.fromkeys(expects.attempts, 0)
         self._written = 0
-        """This is the time of the last successful write."""
+        """The time of the last successful write."""
         self._first_write: Op | None = None
-        """This is the first write that succeeded after the nemesis's latest action."""
+        """The first write that succeeded after the nemesis's latest action."""
         self._is_ours = self._has_ended = False
         self._is_back = True
-        """This is true if an operation has succeeded since the last fault."""
+        """Whether an operation has succeeded since the last fault."""
         self._invoked: dict[int | str, list[Hashable]] = {}
         self._readers: set[int | str] = set()
-        """These processes have invoked an operation since the last successful write."""
+        """The processes that have invoked an operation since the last successful write."""
         self._was_read = False
-        """This is true if a read that began after the last successful write has succeeded."""
+        """Whether a read that began after the last successful write has succeeded."""
 
     def read(self, history: Iterable[Op]) -> None:
         """Count the successful writes and reads in the next part of a history, which may be fed in

@@ -10,8 +10,8 @@ from jepsen.histories.operation import HEAL, NEMESIS, Op
 
 FOR_NOW: Final = frozenset(["disk-error", "disk-full"])
 FOR_EVER: Final = frozenset(["rot", "truncated"])
-"""These faults damage stored data permanently, so the node that they hit may exit at any later time
-without an anomaly. The faults in FOR_NOW excuse an exit only until they are healed."""
+"""Faults that damage stored data permanently, so that the node may exit at any later time without
+an anomaly. The faults in FOR_NOW excuse an exit only until they are healed."""
 
 
 def judge(history: Iterable[Op]) -> Verdict:

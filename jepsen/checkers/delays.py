@@ -34,10 +34,10 @@ from jepsen.checkers.wall_clocks import MS, WallClocks
 from jepsen.histories.operation import FAIL, INFO, NEMESIS, OK, Mention, Op, mention, named, spans
 
 AT, AFTER, DEFAULT = "at", "after", "default"
-"""These are the ways to set when a delayed record is due: the header `deliver-at`, the header
-`deliver-after`, or the topic's default delay."""
+"""What sets a record's due time: the header `deliver-at`, the header `deliver-after`, or the
+topic's default delay."""
 PLAIN, IDEMPOTENT, COMMIT, ABORT = "plain", "idempotent", "commit", "abort"
-"""These are the kinds of producer. The last two write in a transaction, and commit or abort it."""
+"""Kinds of producer. The last two write in a transaction, and commit or abort it."""
 ON_PURPOSE: Final = "on purpose"
 """A write has this error if it reached the delay topic and was then aborted deliberately."""
 PARTITIONS: Final = 3
@@ -61,8 +61,10 @@ def due_ms(timing: str, ms: int, now: int, stamp: int) -> int:
 
 @dataclass(slots=True)
 class _Written:
-    """This is a record that a client tried to write to a delay topic, which holds it until it is
-    due. Its `offset` and its due time `due` are -1 unless the write was acknowledged."""
+    """A record that a client tried to write to the delay topic.
+
+    `offset` and `due` are -1 unless the write was acknowledged.
+    """
 
     key: int
     value: int
@@ -82,8 +84,7 @@ class _Written:
 
 
 class _Arrival(NamedTuple):
-    """This is a delayed record that has been delivered to its target topic, with the first read
-    that returned it."""
+    """A record in the target topic, with the first read that returned it."""
 
     key: int
     offset: int
@@ -130,32 +131,30 @@ def judge(history: Iterable[Op]) -> Verdict:
 
 
 class _Seen:
-    """This collects what a history shows about each delayed record."""
+    """What a history shows about each delayed record."""
 
     def __init__(self, history: Iterable[Op]) -> None:
         self.clocks = WallClocks()
         self.written: dict[int, _Written] = {}
-        """This maps each record's unique value to its write."""
+        """By the record's unique value."""
         self.target = defaultdict[int, dict[int, _Arrival]](dict)
-        """This maps a partition and an offset of the target topic to the record that was read
-        there."""
+        """The records read from the target topic, by partition and offset."""
         self.cancelled: dict[tuple[int, int], Op] = {}
-        """This maps the partition and offset of a delayed record to the operation that successfully
-        cancelled its delivery."""
+        """The successful cancellations, by the record's partition and offset."""
         self.first_transaction: dict[int, int] = {}
-        """This has the time at which the first transactional write to each partition began."""
+        """When the first transactional write to each partition began."""
         self.found: list[Found] = []
-        """This collects the anomalies that show within a single operation."""
+        """Anomalies that show within a single operation."""
         self.last_reads: dict[int, Mention] = {}
-        """This has the last successful read of each partition."""
+        """The last successful read of each partition."""
         self._maybe_cancelled: set[tuple[int, int]] = set()
         self._too_late: dict[tuple[int, int], int] = {}
-        """This maps a partition and an offset of the delay topic to the time at which a request to
-        cancel that record was answered that it came too late: the record was no longer waiting."""
+        """When a cancellation was told that the record was no longer waiting, by partition and
+        offset of the delay topic."""
         self._taken: dict[tuple[int, int], _Written] = {}
         self._idle: dict[int, tuple[int, int, int]] = {}
-        """This maps each partition of the target topic to its last read that returned no records:
-        when the read began, the client's wall clock, and the requested offset."""
+        """The last empty read of each partition of the target: when it began, the client's wall
+        clock, and the requested offset."""
         for _, _, _, invoke, end in spans(self._noting_faults(history)):
             if invoke.f == "read" and end is not None and end.type == OK:
                 self.last_reads[invoke.value[0]] = mention(invoke)
@@ -294,9 +293,9 @@ def _order(seen: _Seen, key: int) -> Iterator[Found]:
     values = dict.fromkeys(each.value for _, each in sorted(seen.target[key].items()))
     known = (seen.written.get(value) for value in values)
     ahead: list[tuple[_Written, int]] = []
-    """This is a stack of the delivered records that are due later than all records delivered after
-    them. Each comes with the highest delay-topic offset delivered up to then. It is used to find
-    the most recently delivered record that is due later than a given one."""
+    """A stack of the delivered records that are due later than all records delivered after them.
+    Each comes with the highest delay-topic offset delivered up to then. It is used to find the most
+    recently delivered record that is due later than a given one."""
     highest, latest = -1, None
     for record in (each for each in known if each and each.outcome == OK and each.key == key):
         while ahead and _rank(ahead[-1][0]) < _rank(record):

@@ -28,8 +28,8 @@ RENEW: Final = int(AcknowledgeType.RENEW)
 FINAL: Final = (ACCEPT, REJECT)
 """After one of these acknowledgements, a record is never delivered again."""
 REPLACED: Final = -1
-"""This is the value of filler records, which the history does not list as sent. Compaction may
-remove them at any time, so the checker does not expect them to be delivered."""
+"""The value of filler records, which the history does not list as sent. Compaction may remove them
+at any time, so the checker does not expect them to be delivered."""
 IDLE_POLLS: Final = 50
 """A partition counts as having nothing left to deliver once one process has polled it this many
 times without getting a record. That takes longer than an acquisition lock needs to expire."""
@@ -40,7 +40,7 @@ no response retries only after 10 s."""
 
 
 class PolledRecord:
-    """This is one delivery of a record: its appearance in the response to a poll."""
+    """One delivery of a record: its appearance in the response to a poll."""
 
     __slots__ = (
         "answered",
@@ -61,56 +61,54 @@ class PolledRecord:
         self.node = node
         self.offset = offset
         self.count = count
-        """This is the delivery count that the broker reported, including this delivery."""
+        """The delivery count that the broker reported, including this delivery."""
         self.begun = begun
         self.ended = ended
         self.kind = 0
-        """This is the type (accept, release or reject) with which a share consumer successfully
-        acknowledged this delivery of a record, or 0 if it did not. Lock renewals do not count."""
+        """The type of the successful acknowledgement (accept, release or reject), or 0 if there was
+        none. Lock renewals do not count."""
         self.asked = self.answered = 0
-        """These are the positions in the history at which the successful acknowledgement of this
-        delivery was invoked (`asked`) and completed (`answered`)."""
+        """The positions in the history at which that acknowledgement was invoked and completed."""
 
 
 class OffsetFacts:
-    """This collects what the history shows about the record at one offset."""
+    """What the history shows about the record at one offset."""
 
     __slots__ = ("accepted", "deliveries", "has_dead_letter", "sent", "values")
 
     def __init__(self) -> None:
         self.sent = self.accepted = self.has_dead_letter = False
-        """These say whether the send was acknowledged, whether a consumer may have accepted the
-        record, and whether its dead letter was read."""
+        """Whether the send was acknowledged, a consumer may have accepted the record, and its dead
+        letter was read."""
         self.values: dict[Any, int] = {}
-        """This maps each value seen at the offset to the position in the history at which it was
-        first seen. More than one value is an anomaly."""
+        """The position in the history at which each value was first seen at this offset. More than
+        one value is an anomaly."""
         self.deliveries: list[PolledRecord] = []
 
 
 class PolledLog:
-    """This holds the records of one partition, and the share group's polls for them."""
+    """The records of one partition, and the share group's polls for them."""
 
     def __init__(self, key: int) -> None:
         self.key = key
         self.records: defaultdict[int, OffsetFacts] = defaultdict(OffsetFacts)
         self.sends: dict[Any, tuple[int, str]] = {}
-        """This maps each sent value to the position in the history at which its send was invoked,
-        and to the send's outcome."""
+        """For each value, the position of its send's invocation in the history, and the outcome."""
         self.dead_letters: dict[int, int] = {}
-        """This maps a record's offset to the position in the history at which its copy in the
-        dead-letter topic was first read."""
+        """By offset, the position in the history at which the record's dead letter was first
+        read."""
         self.unheld: list[tuple[int, int]] = []
-        """This lists the anomalies in which a consumer successfully acknowledged a record that was
-        never delivered to it. Each is the record's offset, and the position in the history at which
-        the acknowledgement completed."""
+        """Successful acknowledgements of records that were never delivered to that consumer, which
+        are anomalies. Each is the record's offset, and the position in the history at which the
+        acknowledgement completed."""
         self.polls: list[list[PolledRecord]] = []
         """For each poll that returned records of this partition, this lists the records delivered.
         The polls are in the order of their invocations."""
         self.unknown: list[tuple[int, int]] = []
-        """This lists the polls with an unknown outcome, which may have acquired records. Each is
-        given by the positions of its invocation and completion in the history."""
+        """Polls with an unknown outcome, which may have acquired records. Each is given by the
+        positions of its invocation and completion in the history."""
         self.idle_polls = Counter[int | str]()
-        """This counts each process's empty polls since anybody last sent or got a record."""
+        """Each process's empty polls since anybody last sent or got a record."""
 
     def missing(self) -> list[int]:
         """Return the offsets of acknowledged sends that were neither accepted nor dead-lettered."""
@@ -127,16 +125,16 @@ class PolledLog:
 
 
 class DeliveryHistory:
-    """This sorts a share group's whole history by partition and offset."""
+    """A share group's whole history, sorted by partition and offset."""
 
     def __init__(self, history: Iterable[Op]) -> None:
         self.logs: dict[int, PolledLog] = {}
         self.lines: list[Mention] = []
         self.acknowledged = defaultdict[int, int](int)
-        """This counts the successfully acknowledged records by the type of acknowledgement."""
+        """The number of successfully acknowledged records, by type of acknowledgement."""
         self.idle_reads = Counter[int | str]()
-        """This counts how often each process has read the dead-letter topic since anybody last
-        found a new record there."""
+        """Each process's reads of the dead-letter topic since anybody last found a new record
+        there."""
         self._read(history)
         for log in self.logs.values():
             log.polls.sort(key=lambda poll: poll[0].begun)

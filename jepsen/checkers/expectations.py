@@ -1,4 +1,4 @@
-"""This module lets a workload declare its operations, and what a meaningful run must achieve."""
+"""How a workload declares its operations, and what a meaningful run must achieve."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from typing import Any, Final
 from jepsen.histories.operation import Op
 
 WHOLE: Final = "the system"
-"""This pseudo-key stands for writes that concern the whole system instead of one key."""
+"""The pseudo-key of writes that concern the whole system instead of one key."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -24,15 +24,15 @@ class Expects:
     reads: Collection[str] = ()
     """At least one of these read operations must succeed."""
     conditional: Collection[str] = ()
-    """These are the names of operations that a healthy system may refuse, such as a
-    compare-and-set. Each must still succeed at least once in a test."""
+    """Operations that a healthy system may refuse, such as a compare-and-set. Each must still
+    succeed at least once in a test."""
     setup: Collection[str] = ()
-    """These are the names of preparatory operations, such as joining a group. Their success shows
-    that the system accepts writes, but does not count as a write that the checker can check."""
+    """Preparatory operations, such as joining a group. Their success shows that the system accepts
+    writes, but does not count as a write that the checker can check."""
     needs: Mapping[str, Callable[[Op], object]] = field(default_factory=dict)
-    """These are further requirements for a meaningful test. Each value is a predicate that some
-    successful operation must satisfy, also after the last heal. Its key is the message that the
-    verdict reports if none does."""
+    """Further requirements for a meaningful test. Each value is a predicate that some successful
+    operation must satisfy, also after the last heal. Its key is the message that the verdict
+    reports if none does."""
     attempts: Mapping[str, Callable[[Op], object]] = field(default_factory=dict)
     """For a requirement in `needs`, under the same key, this may give a predicate that recognizes
     the invocations which could satisfy it. If clients made no such attempt after the last heal, the
@@ -40,7 +40,7 @@ class Expects:
     keys: Collection[Hashable] = ()
     """Each of these keys must accept writes, also after the last heal."""
     keys_of: Callable[[str, Any], Iterable[Hashable]] | None = None
-    """This returns the keys that a write changes, given the operation's name and value."""
+    """Returns the keys that a write changes, given the operation's name and value."""
     has_parts: bool = False
     """If this is true, every operation's value is a list of micro-operations, as in a Jepsen `txn`,
     whatever the operation is named."""
@@ -113,8 +113,8 @@ UNDECLARED: Final = Expects(
     setup={"open", "join"},
     keys_of=_usual_keys,
 )
-"""These default expectations classify Jepsen's usual operation names as writes and reads. They
-apply to histories of other programs, and to workloads that declare no `expects`."""
+"""Jepsen's usual names of writes and reads, for histories of other programs and for workloads that
+declare no `expects`."""
 
 
 def expects_of(workload: object) -> Expects:

@@ -34,20 +34,18 @@ limit on work."""
 
 
 class SearchOperation(NamedTuple):
-    """This is an operation that took effect, or may have, with the positions of its invocation and
-    completion in the history."""
+    """An operation that took effect, or may have, with its positions in the history."""
 
     f: str
     argument: State
     result: State
     begun: int
     ended: float
-    """This is the position in the history at which the operation completed, or infinity if its
-    outcome is unknown."""
+    """Infinity if the outcome is unknown."""
     invoke: Op
     value: Any
-    """This is the value shown for the operation when a non-linearizable history is explained: its
-    result, or else its argument."""
+    """What the explanation of a non-linearizable history shows: the result, or else the
+    argument."""
 
 
 def tasks(
@@ -95,7 +93,7 @@ For example, if operations 0, 1 and 3 are executed, `first` is 2 and `ahead` is 
 
 
 class Guess(NamedTuple):
-    """This groups identical operations with unknown outcomes.
+    """Identical operations with unknown outcomes.
 
     It does not matter which of them took effect, so the search uses them in invocation order.
     """
@@ -107,7 +105,7 @@ class Guess(NamedTuple):
 
 
 class LinearizationSearch:
-    """This searches for a linearization of the operations on one object, such as a register.
+    """Searches for a linearization of the operations on one object, such as a register.
 
     `farthest` is the search state in which the most operations had been linearized. It is used to
     explain why a history is not linearizable.
@@ -125,17 +123,17 @@ class LinearizationSearch:
         self.farthest: Position = model.initial, 0, 0, 0, False, None, None
         self._start: Position = self.farthest
         self._seen: dict[tuple[int, int, State], list[int]] = {}
-        """This caches the visited search states. The key is the set of completed operations
-        executed so far (`first` and `ahead`, see `Position`) and the object's state. The value
-        lists the bitmaps of unknown-outcome operations with which that key was reached."""
+        """The visited search states. The key is the set of completed operations executed so far
+        (`first` and `ahead`, see `Position`) and the object's state. The value lists the bitmaps of
+        unknown-outcome operations with which that key was reached."""
         self._open: list[list[int]] = []
         """Item n lists the candidates for the next step while operation n is the first unexecuted
         one: that operation, and those that complete later but were invoked before it completed.
         Operations are numbered in the order of their completions."""
         self._opening: dict[int, list[int]] = {}
-        """This maps n to the operations that complete after operation n, but were invoked between
-        the completions of operations n - 1 and n. From n on, they are candidates for the next step
-        of the search."""
+        """For each n, the operations that complete after operation n, but were invoked between the
+        completions of operations n - 1 and n. From n on, they are candidates for the next step of
+        the search."""
         unsure = (task for task in found if task.ended == inf)
         self._guesses = list(_guesses(sorted(unsure, key=lambda task: task.begun)))
 

@@ -50,50 +50,49 @@ def polled(value: Any) -> Iterator[tuple[Any, list[Record]]]:
 
 
 class Jump(NamedTuple):
-    """This records that a consumer continued at an offset other than the next one."""
+    """A consumer's move to an offset other than the next one."""
 
     call: int
-    """This is the invocation number of the poll that jumped."""
+    """The invocation number of the poll that jumped."""
     inside: bool
-    """This is true if a consumer jumped from offset `start` to offset `end` within one operation.
-    Otherwise `start` is from the process's previous successful poll."""
+    """Whether the jump from `start` to `end` was within one operation. Otherwise `start` is from
+    the process's previous successful poll."""
     start: int
     end: int
 
 
 class ObservedLog:
-    """This is one topic partition, as far as the history's sends and polls reveal it."""
+    """One partition, as far as the history's sends and polls reveal it."""
 
     def __init__(self, key: str) -> None:
         self.key = key
         self.writer: dict[Any, int] = {}
-        """This maps each value to the invocation number of the operation that sent it."""
+        """The invocation number of the operation that sent each value."""
         self.sends: list[tuple[Any, Any]] = []
-        """This lists each pair of values that one client process sent to this partition, one
-        directly after the other."""
+        """Pairs of values that one process sent directly after each other."""
         self.jumps: list[Jump] = []
         self.start = 0
         """Records before this offset may have been deleted."""
         self.precommitted: list[Any] = []
-        """These values were polled by the very transaction that sent them."""
+        """Values that were polled by the very transaction that sent them."""
         self.early: dict[Any, tuple[int, int]] = {}
-        """This has the values that were polled before their send completed. Each maps to the
-        invocation number and the completion time of the first poll that returned it."""
+        """Values polled before their send completed, each with the invocation number and the
+        completion time of the first poll that returned it."""
         self.unsent: dict[Any, int] = {}
-        """This has the polled values whose send has not completed so far in the history. Each maps
-        to the invocation number of the last poll that returned it."""
+        """Polled values whose send has not completed so far, each with the invocation number of the
+        last poll that returned it."""
         self.read: set[Any] = set()
-        """These values were polled by successful operations."""
+        """Values that successful operations polled."""
         self.order: list[tuple[int, Any]] = []
-        """This lists every observed (offset, value) pair, sorted by offset. An offset appears more
-        than once if operations saw different values there."""
+        """Every observed (offset, value), sorted by offset. An offset appears more than once if
+        operations saw different values there."""
         self.position_of: dict[int, int] = {}
-        """This maps each observed offset to its index among the observed offsets. Consecutive
-        records thus have consecutive indexes, even if a transaction marker lies between them."""
+        """Each observed offset's index among the observed offsets. Consecutive records thus have
+        consecutive indexes, even if a transaction marker lies between them."""
         self.offset_of: dict[Any, int] = {}
-        """This maps each value to the lowest offset at which it was seen."""
+        """The lowest offset at which each value was seen."""
         self.values: dict[int, Any] = {}
-        """This maps each offset to the first value that was seen there."""
+        """The first value that was seen at each offset."""
         self.others: dict[tuple[int, Any], int] = {}
         """If operations saw different values at one offset, this has every (offset, value) except
         the first. Each maps to the invocation number of the first operation that saw it."""
@@ -149,8 +148,10 @@ class ObservedLog:
 
 
 class _Logs(dict[Any, ObservedLog]):
-    """This dict maps a partition's key to its `ObservedLog`, which it creates on first use. The
-    keys 5 and "5" give the same log, because JSON turns keys of maps into strings."""
+    """The `ObservedLog` of each partition, created on first use.
+
+    The keys 5 and "5" give the same log, because JSON turns keys of maps into strings.
+    """
 
     def __missing__(self, key: Any) -> ObservedLog:
         text = str(key)
@@ -159,26 +160,27 @@ class _Logs(dict[Any, ObservedLog]):
 
 
 class _Client:
-    """This tracks what one client process has last sent to and polled from each partition. Only its
-    successful operations count."""
+    """What one process has last sent to and polled from each partition, in successful operations.
+
+    Only its successful operations count.
+    """
 
     __slots__ = ("adrift", "polled", "sent")
 
     def __init__(self) -> None:
         self.sent: dict[ObservedLog, Any] = {}
-        """This maps each partition to the last value that a client process has sent to it."""
+        """The last value sent."""
         self.polled: dict[ObservedLog, tuple[int, int]] = {}
-        """This maps each partition to a client process's last poll of it: that poll's invocation
-        number, and the last offset that it returned."""
+        """The invocation number of the last poll, and the last offset that it returned."""
         self.adrift = False
-        """This is true if the process consumes through a consumer group whose rebalances may reset
-        its position at any time. Its polls then need not continue where its previous operation
-        ended."""
+        """Whether the process is in a consumer group, whose rebalances may reset its position at
+        any time. Its polls then need not continue where its previous operation ended."""
 
 
 class VersionOrders:
-    """This reconstructs the content of every partition from a history of sends and polls. The order
-    of a partition's records (Jepsen's version order) is in `ObservedLog.order`.
+    """Reconstructs the content of every partition from a history of sends and polls.
+
+    The order of a partition's records (Jepsen's version order) is in `ObservedLog.order`.
 
     A partition consists of all polled records, and of the sends that certainly took effect. Polls
     count whatever their outcome was, because a consumer must never get a record that may disappear.
@@ -188,26 +190,25 @@ class VersionOrders:
 
     def __init__(self, history: Iterable[Op], *, subscribed: bool = False) -> None:
         self.invoked: dict[int, Mention] = {}
-        """This maps each operation's number (in the order of invocations) to the process, name and
-        time by which messages refer to it. The items are in the order of completions."""
+        """How messages refer to each operation, by invocation number. The items are in the order of
+        completions."""
         self.acknowledged: set[int] = set()
-        """This has the invocation numbers of the successful operations that sent records."""
+        """The invocation numbers of the successful operations that sent records."""
         self.since: list[tuple[int, HistoryCall]] = []
-        """This lists the operations that completed after the last send with a known outcome,
-        with their invocation numbers. The checker looks among them for the final read of all
-        partitions."""
+        """The operations that completed after the last send with a known outcome, with their
+        invocation numbers. The checker looks among them for the final read of all partitions."""
         self.doubtful: dict[int, float] = {}
-        """This maps each transaction with an unknown outcome to the time of its completion."""
+        """The completion time of each transaction with an unknown outcome."""
         self._logs = _Logs()
         self._unsure: list[tuple[int, ObservedLog, Record]] = []
-        """These records were sent by operations with an unknown outcome."""
+        """Records sent by operations with an unknown outcome."""
         self._subscribed = subscribed
         self._clients: defaultdict[int | str, _Client] = defaultdict(_Client)
         self._read(history)
         self.logs = list(dict.fromkeys(self._logs.values()))
         self.committed = self._settle()
-        """These are the invocation numbers of the operations whose sends certainly took effect:
-        they succeeded, or one of their records was read."""
+        """The invocation numbers of the operations whose sends certainly took effect: they
+        succeeded, or one of their records was read."""
 
     def _settle(self) -> set[int]:
         read = {number for number, log, record in self._unsure if record[1] in log.read}

@@ -1,4 +1,4 @@
-"""This module models how objects behave with a single client, for the linearizability checker.
+"""How objects behave with a single client, for the linearizability checker.
 
 A model is a function from one state to the next. States are hashable and immutable.
 """
@@ -18,14 +18,13 @@ unknown."""
 
 State = Hashable
 Step = Callable[[State, str, Any, Any], State]
-"""This is a model's transition function. It takes a state and an operation's name, argument and
-result, and returns the next state."""
+"""A model's transition function: from a state and an operation's name, argument and result to the
+next state."""
 
 
 @dataclass(frozen=True)
 class Model:
-    """This is the sequential specification of an object, such as a register: its transition
-    function `step` and its initial state, with hints that speed up the search for a linearization.
+    """The sequential specification of an object, with hints that speed up the search.
 
     For another initial state, use `dataclasses.replace`.
     """
@@ -33,9 +32,9 @@ class Model:
     step: Step
     initial: State = None
     reads: frozenset[str] = frozenset()
-    """These operations never change the state."""
+    """Operations that never change the state."""
     overwrites: frozenset[str] = frozenset()
-    """These operations are always possible, and make the previous state irrelevant."""
+    """Operations that are always possible, and make the previous state irrelevant."""
     finite: bool = False
     """If this is true, repeating operations cannot produce an unlimited number of states."""
 
@@ -91,4 +90,4 @@ MUTEX: Final = Model(_mutex, initial=(0, False), finite=True)
 There is no such model for locks that expire: see `locks`.
 """
 QUEUE: Final = Model(_queue, initial=())
-"""This FIFO queue has `enqueue`, and `dequeue`, which returns None if the queue is empty."""
+"""A FIFO queue with `enqueue`, and `dequeue`, which returns None if the queue is empty."""

@@ -53,20 +53,23 @@ def judge(history: Iterable[Op]) -> Verdict:
 
 
 class _Commit(NamedTuple):
-    """This is an offset commit that succeeded or has an unknown outcome."""
+    """An offset commit that succeeded or has an unknown outcome."""
 
     begun: int
     ended: float
     """If the commit took effect, it did so by this line of the history."""
     acknowledged: bool
     fenced: bool
-    """This is true if the coordinator had to reject the commit, because its member id had been
-    replaced or a newer generation of the group already existed."""
+    """Whether the coordinator had to reject the commit, because its member id had been replaced or
+    a newer generation already existed."""
 
 
 class _Life(NamedTuple):
-    """This is a consumer's membership in one generation of its group. `over` is the position in the
-    history by which a newer generation is known to exist, or infinity."""
+    """A consumer's membership in one generation of its group.
+
+    `over` is the position in the history by which a newer generation is known to exist, or
+    infinity.
+    """
 
     member: str
     over: float
@@ -76,8 +79,7 @@ NOBODY: Final = _Life("", inf)
 
 
 class _There(NamedTuple):
-    """This is a period in which `offset` must have been a partition's committed offset, from
-    position `since` to position `until` of the history.
+    """A span of the history in which `offset` must have been a partition's committed offset.
 
     If `until` is before `since`, the offset need only have been the committed one at some moment
     between the two.
@@ -89,7 +91,7 @@ class _There(NamedTuple):
 
 
 class _Group:
-    """This checks the operations of one consumer group. Times are line numbers in the history."""
+    """Checks the operations of one consumer group. Times are line numbers in the history."""
 
     def __init__(self, history: list[Op]) -> None:
         self._history = history
@@ -113,8 +115,7 @@ class _Group:
         """Yield each offset commit that succeeded or has an unknown outcome, with its partition and
         offset."""
         lives: defaultdict[int | str, tuple[_Life, _Life]] = defaultdict(lambda: (NOBODY, NOBODY))
-        """This maps each process to its current and its previous membership (member id and
-        generation) in the consumer group."""
+        """Each process's current and previous membership."""
         for _, begun, place, invoke, end in calls:
             now, before = lives[invoke.process]
             ok = end is not None and end.type == OK

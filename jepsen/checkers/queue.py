@@ -43,7 +43,7 @@ IDLE_POLLS_MAX: Final = 300
 has not reached count as lost, even if other consumers got them. The number is high because clients
 may connect slowly."""
 ALLOWED: Final = frozenset({"int-send-skip"})
-"""These anomalies do not make a verdict invalid. Jepsen's `int-send-skip` is a gap between the
+"""Anomalies that do not make a verdict invalid. Jepsen's `int-send-skip` is a gap between the
 offsets of one transaction's sends, which is normal in Kafka: other producers may write in
 between."""
 
@@ -85,8 +85,7 @@ def judge_orders(orders: VersionOrders) -> Verdict:
 
 
 class _Judged:
-    """This checks one partition for lost, duplicated and reordered records. Iterating over it
-    yields the anomalies."""
+    """Yields the anomalies of one partition: lost, duplicated and reordered records."""
 
     def __init__(self, log: ObservedLog, orders: VersionOrders, final: _FinalRead) -> None:
         self._log = log
@@ -97,13 +96,11 @@ class _Judged:
         self.unread = self._by_offset(
             value for value in left if log.writer[value] in doubtful and value not in log.offset_of
         )
-        """These values were sent by a transaction with an unknown outcome, and were never seen.
-        They must exist, because another record of that transaction was read, so it has
-        committed."""
+        """Values that a transaction with an unknown outcome sent, and that were never seen. They
+        must exist, because another record of that transaction was read, so it has committed."""
         self.losses: dict[Any, Loss] = {}
-        """This maps each lost record's value to its acknowledged send, and to the poll that should
-        have returned it, if one is known. It is filled while the partition's anomalies are
-        iterated."""
+        """By value, each lost record's acknowledged send, and the poll that should have returned
+        it, if one is known. It is filled while the partition's anomalies are iterated."""
 
     def __iter__(self) -> Iterator[Found]:
         yield from self._places()
@@ -181,8 +178,8 @@ class _Judged:
     def _poll_order(self) -> Iterator[Found]:
         bounds = self._log.bounds()
         kept = bounds[0] if bounds and self._log.start else self._log.start
-        """This is the first offset whose record was not deleted on purpose. It may be above the log
-        start offset, where a transaction marker may lie."""
+        """The first offset whose record was not deleted on purpose. It may be above the log start
+        offset, where a transaction marker may lie."""
         position_of = self._log.position_of
         for number, inside, start, end in self._log.jumps:
             if position_of[end] != position_of[start] + 1 and not start < end <= kept:
@@ -241,22 +238,17 @@ def _several(pairs: Iterable[tuple[Any, Any]]) -> Iterator[tuple[Any, list[Any]]
 
 
 class _FinalReader:
-    """This tracks a consumer that does the test's final read: after the last send, it assigns all
-    partitions to itself and polls them."""
+    """A consumer of the final read: after the last send, it assigns and polls all partitions."""
 
     def __init__(self, number: int) -> None:
         self.number = number
-        """This is the invocation number of the `assign` operation with which a consumer began to
-        read all partitions at the end of a test."""
+        """The invocation number of its `assign`."""
         self.began: dict[str, int] = {}
-        """This maps each partition to the first offset that a consumer polled when it read all
-        partitions at the end of a test."""
+        """The first offset that it polled from each partition."""
         self.reached: dict[str, int] = {}
-        """This maps each partition to the last offset that a consumer polled when it read all
-        partitions at the end of a test."""
+        """The last offset that it polled from each partition."""
         self.idle_polls = 0
-        """This counts how many polls in a row returned nothing to a consumer that reads all
-        partitions at the end of a test."""
+        """Its empty polls in a row."""
         self.polls: defaultdict[str, list[tuple[int, int]]] = defaultdict(list)
         """For each partition, this lists a consumer's polls that returned records from it, each as
         (last offset, invocation number)."""
@@ -275,8 +267,7 @@ class _FinalReader:
 
 
 class _FinalRead:
-    """This combines the consumers that read all partitions after the test's last send, to decide
-    whether a record that nobody polled is lost or just not read yet."""
+    """Combines the final readers, to decide whether an unpolled record is lost or just unread."""
 
     def __init__(self, orders: VersionOrders) -> None:
         bounds = {log.key: log.bounds() for log in orders.logs}
@@ -288,21 +279,21 @@ class _FinalRead:
             if number > last_send:
                 self._follow(number, call)
         self._first = {line[0]: number for number, line in reversed(orders.invoked.items())}
-        """This has the invocation number of each process's first operation."""
+        """The invocation number of each process's first operation."""
         readers = self._readers.values()
         there = any(log.order for log in orders.logs)
         done = [each for each in readers if there and self._is_done(each)]
         self.reached_all = bool(done)
-        """This is true if a consumer of the test's final read got to the last known offset of every
-        partition. Records that nobody polled were then skipped, and count as lost."""
+        """Whether a reader got to the last known offset of every partition. Records that nobody
+        polled were then skipped, and count as lost."""
         self.complete = any(map(self._is_complete, done))
-        """This is true if one reader read every log from its first record to its last."""
+        """Whether one reader read every log from its first record to its last."""
         self.is_idle = any(reader.idle_polls >= IDLE_POLLS for reader in readers)
-        """This is true if a consumer of the test's final read ended with at least IDLE_POLLS empty
-        polls in a row, so no more records are expected."""
+        """Whether a reader ended with at least IDLE_POLLS empty polls in a row, so that no more
+        records are expected."""
         self.ended = self.complete or self.is_idle
-        """This is true if the consumers that read all partitions at the end of a test have
-        finished. Any record that they did not poll is then missing, and not just unread."""
+        """Whether the readers have finished. Any record that they did not poll is then missing, and
+        not just unread."""
 
     def reached(self, key: str) -> int:
         """Return the offset up to which the test's final read has covered this partition.

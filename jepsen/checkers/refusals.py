@@ -22,19 +22,19 @@ may be chance, however long the time between them."""
 
 
 class Refusals:
-    """This finds kinds of operations, such as `read`, that keep failing although no fault is
-    active. It counts each kind's failures since its last success and the last heal."""
+    """Finds kinds of operations, such as `read`, that keep failing although no fault is active.
+
+    It counts each kind's failures since its last success and the last heal.
+    """
 
     def __init__(self, expects: Expects) -> None:
         self._expects = expects
         self._is_calm = True
         self._succeeded: dict[str, Op] = {}
         self._failing: dict[str, tuple[int, int, Op]] = {}
-        """This maps the name of each kind of operation that is failing to the time at which its
-        failures began, their count, and the last failure."""
+        """For each failing kind: when its failures began, their count, and the last one."""
         self._last: dict[int | str, Op] = {}
-        """This maps each client process to its latest invocation or completion since faults were
-        last healed."""
+        """Each process's latest invocation or completion since the last heal."""
 
     def read(self, history: Iterable[Op]) -> None:
         """Track the successes and failures of each kind of operation in the next part of a

@@ -21,16 +21,17 @@ SHORT_LIVED: Final = "short-"
 
 
 class _Facts:
-    """This collects what a history shows about a schema registry's subjects, ids and versions.
-    Positions in the history serve as times."""
+    """What a history shows about a schema registry's subjects, ids and versions.
+
+    Positions in the history serve as times.
+    """
 
     def __init__(self) -> None:
         self.tried: dict[tuple[str, int], int] = {}
-        """This maps a subject and a schema to the position in the history at which a client first
-        began to register that schema there. Attempts that failed do not count."""
+        """By subject and schema, when a client first began to register it. Attempts that failed do
+        not count."""
         self.known: defaultdict[str, dict[int, tuple[float, int]]] = defaultdict(dict)
-        """This maps a subject, and then a schema, to a pair: the position in the history at which a
-        client first saw the schema registered there, and the schema's id."""
+        """By subject and schema: when a client first saw it registered, and its id."""
         self.deleting: dict[str, int] = {}
         self.deleted: dict[str, float] = {}
         self.reads: list[tuple[int, float, Op]] = []

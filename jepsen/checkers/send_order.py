@@ -17,11 +17,11 @@ ANOMALY: Final = "realtime-send"
 
 
 class SendOrder:
-    """This checks that the offsets of acknowledged sends agree with their order in real time."""
+    """Checks that the offsets of acknowledged sends agree with their order in real time."""
 
     def __init__(self) -> None:
         self._highest: dict[object, tuple[int, Op]] = {}
-        """This has each log's highest acknowledged offset, and the completion that reported it."""
+        """Each log's highest acknowledged offset, and the completion that reported it."""
         self._before: dict[int | str, dict[object, tuple[int, Op] | None]] = {}
         """For each process with a send in progress, this has the highest acknowledged offset of
         each partition that it sends to, as of the send's invocation. The send must not get a lower

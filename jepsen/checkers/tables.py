@@ -21,16 +21,16 @@ PARTITIONS: Final = 2
 
 
 class Table:
-    """This tracks what the history so far shows about the compacted topic."""
+    """What the history so far shows about the compacted topic."""
 
     def __init__(self) -> None:
         self.latest: dict[int, list[Any]] = {}
-        """This maps each key to the offset and value of its latest acknowledged or read record."""
+        """The offset and value of each key's latest acknowledged or read record."""
         self.reads = 0
         self.records = 0
-        """This counts the records that all reads returned."""
+        """The number of records that all reads returned."""
         self.losses: dict[tuple[int, int], Loss] = {}
-        """This maps a key and an offset to the acknowledged write that was lost there."""
+        """Lost acknowledged writes, by key and offset."""
         self._acknowledged: dict[tuple[int, int], Op] = {}
         self._written: dict[tuple[int, Any], int] = {}
         """For each (key, value) of a compacted topic, this counts the writes that succeeded or have
@@ -41,11 +41,11 @@ class Table:
         self._logs: list[dict[int, tuple[int, Any]]] = [{} for _ in range(PARTITIONS)]
         """For each partition, this maps an offset to the key and value seen there."""
         self._ends = [-1] * PARTITIONS
-        """This has the highest offset seen in each partition."""
+        """The highest offset seen in each partition."""
         self._before: dict[int | str, Any] = {}
-        """This maps each process to what was known when its current operation was invoked. For a
-        read, that is each key's latest record: the read must return it or a newer one. For a write,
-        it is the partition's highest offset, which the write's offset must exceed."""
+        """What was known when each process's current operation was invoked. For a read, that is
+        each key's latest record: the read must return it or a newer one. For a write, it is the
+        partition's highest offset, which the write's offset must exceed."""
 
     def read(self, history: Iterable[Op]) -> Iterator[Found]:
         """Process the whole history, and yield its anomalies."""

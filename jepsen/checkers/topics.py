@@ -19,13 +19,15 @@ LOOK: Final = "look"
 
 
 class Known:
-    """This tracks each topic's possible states (partition count and retention, or deleted), and
-    what each process saw in its last `look`, an operation that lists all topics on one broker."""
+    """Each topic's possible states, and what each process saw in its last `look`.
+
+    A `look` lists all topics on one broker.
+    """
 
     def __init__(self) -> None:
         self.states: defaultdict[str, list[Any]] = defaultdict(lambda: [None])
-        """This maps a topic's name to the states (partition count and retention, or None if
-        deleted) that it may have now. There are several after a change with an unknown outcome."""
+        """The states (partition count and retention, or None if deleted) that each topic may have
+        now. There are several after a change with an unknown outcome."""
         self.seen: dict[int | str, dict[str, Any]] = {}
         self._looks: dict[int | str, Op] = {}
 

@@ -25,16 +25,15 @@ ALLOWED: Final = frozenset({"duplicated"})
 
 
 class _Messages:
-    """This collects what became of each message in a queue's history."""
+    """What became of each message in a queue's history."""
 
     def __init__(self, history: Iterable[Op]) -> None:
         self.enqueued: dict[Any, tuple[str, Op]] = {}
-        """This maps each message to the outcome and the invocation of its enqueue."""
+        """The outcome and the invocation of each message's enqueue."""
         self.dequeued: dict[Any, list[Op]] = {}
-        """This maps each message to the dequeue operations that returned it, including those with
-        an unknown outcome."""
+        """The dequeues that returned each message, including those with an unknown outcome."""
         self.unnamed = 0
-        """This counts the dequeues with an unknown outcome that do not name their message."""
+        """The number of dequeues with an unknown outcome that do not name their message."""
         self.is_drained = False
         self.last_read: Op | None = None
         self._idle = Counter[int | str]()

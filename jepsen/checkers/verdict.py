@@ -1,4 +1,4 @@
-"""This module defines the verdict that a checker returns, and combines verdicts."""
+"""The verdict that a checker returns, and how verdicts are combined."""
 
 from __future__ import annotations
 
@@ -25,16 +25,15 @@ LOSSES_MAX: Final = 2000
 
 @dataclass(slots=True)
 class Verdict:
-    """This is a checker's result. `valid` is None if the history has too little information."""
+    """A checker's result. `valid` is None if the history has too little information."""
 
     valid: bool | None
     anomalies: dict[str, list[Any]] = field(default_factory=dict)
-    """This maps each anomaly's name, as in Jepsen, to examples: descriptions or JSON values."""
+    """Examples (descriptions or JSON values) of each anomaly, by its name in Jepsen."""
     figures: dict[str, Any] = field(default_factory=dict)
-    """These counts and measurements are shown in the report."""
+    """Counts and measurements for the report."""
     losses: list[Loss] = field(default_factory=list)
-    """These acknowledged writes were lost. The report explains them, and marks them in its
-    plots."""
+    """Lost acknowledged writes. The report explains them, and marks them in its plots."""
 
     def lose(self, losses: Iterable[Loss]) -> None:
         """Store the lost writes in `losses`. If there are more than LOSSES_MAX, keep only an evenly

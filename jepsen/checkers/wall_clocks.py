@@ -27,8 +27,8 @@ class _Fault:
     ended: float = inf
     drifts: bool = False
     steps_s: tuple[float, ...] = (-inf, inf)
-    """These are the amounts, in seconds, by which the fault has shifted each affected node's clock.
-    Any shift is assumed possible until the nemesis records the actual ones."""
+    """By how much the fault has shifted each affected node's clock. Any shift is assumed possible
+    until the nemesis records the actual ones."""
 
     def errors_ms(self, time: float) -> Iterator[float]:
         """Yield a lower and an upper bound, in ms, on how far this clock fault has shifted each
@@ -39,12 +39,14 @@ class _Fault:
 
 
 class WallClocks:
-    """This tracks a history's clock faults, to bound how wrong the nodes' wall clocks can have
-    been. Times are in nanoseconds since the history began."""
+    """Bounds how wrong the nodes' wall clocks can have been, from a history's clock faults.
+
+    Times are in nanoseconds since the history began.
+    """
 
     def __init__(self) -> None:
         self.healed: float = 0
-        """This is the time of the last heal, or infinite while a fault of any kind is active."""
+        """The time of the last heal, or infinity while a fault of any kind is active."""
         self._faults: list[_Fault] = []
 
     def note(self, op: Op) -> None:

@@ -45,20 +45,19 @@ def judge(history: Iterable[Op]) -> Verdict:
 
 
 class _Seen:
-    """This collects a history's changes by revision, and checks the watches against them."""
+    """Collects a history's changes by revision, and checks the watches against them."""
 
     def __init__(self, history: Iterable[Op]) -> None:
         self._written: dict[Any, dict[str, Any]] = {}
-        """This has the changes with an unknown outcome, whose revision is not known yet. It maps
-        each value that such a change wrote to all keys and values of that change."""
+        """The keys and values of each change with an unknown outcome, whose revision is not known
+        yet, under each value that it wrote."""
         self.changed: dict[int, dict[str, Any]] = {}
-        """This maps each revision to the keys and values that it wrote."""
+        """The keys and values that each revision wrote."""
         self.shared: list[Found] = []
-        """This lists an anomaly for each revision that the store returned for more than one
-        change."""
+        """An anomaly for each revision that the store returned for more than one change."""
         self.watches: list[tuple[Op, Op]] = []
         self._idle = Counter[int | str]()
-        """This counts each process's consecutive watches without progress since the last change."""
+        """Each process's watches in a row without progress since the last change."""
         for _, _, _, invoke, end in spans(history):
             if invoke.f == "change":
                 self._idle.clear()
@@ -82,9 +81,8 @@ class _Seen:
             for revision in self._revisions
             for key, value in self.changed[revision].items()
         ]
-        """This lists the watch events `[revision, key, value]` that all known changes should
-        produce, in the order of revisions. `_starts` has the index of each revision's first
-        event."""
+        """The events that all known changes should produce, in the order of revisions. `_starts`
+        has the index of each revision's first event."""
         self._starts = [0, *accumulate(map(len, map(self.changed.__getitem__, self._revisions)))]
 
     def _acknowledge(self, end: Op, values: dict[str, Any]) -> None:

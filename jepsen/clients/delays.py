@@ -49,9 +49,8 @@ CONFIGS: Final = {
     DELAY_TOPIC: _SMALL
     | {"delay.target.topic": TARGET, "delay.default.ms": str(DEFAULT_MS), "retention.ms": "200"},
 }
-"""These are the settings of the test's two topics, in the order of creation: a target topic, and a
-delay topic that holds records until they are due there. The delay topic's retention is shorter than
-most delays."""
+"""The settings of the test's two topics, in the order of creation. The delay topic's retention is
+shorter than most delays."""
 TIMEOUT_S: Final = 1.0
 WAIT_MS: Final = 50
 OPEN_S: Final = 0.03
@@ -62,9 +61,8 @@ _VERSIONS: Final = VERSIONS | {ApiKey.PRODUCE: 12, ApiKey.INIT_PRODUCER_ID: 4, A
 """The client uses these versions of Kafka's APIs. With them, a transaction needs no
 AddPartitionsToTxn request, and each transaction has its own producer epoch."""
 _RETRY: Final = RetryPolicy(TIMEOUT_S, 0.02, frozenset([ErrorCode.CONCURRENT_TRANSACTIONS]))
-"""This policy retries only CONCURRENT_TRANSACTIONS, never a batch that may have been written. If
-the producer's state had expired before such a retry, the broker would store and deliver the batch
-twice, through no bug of its own."""
+"""Never retries a batch that may have been written. If the producer's state had expired before such
+a retry, the broker would store and deliver the batch twice, through no bug of its own."""
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 _NO_PRODUCER: Final = (-1, -1)
 

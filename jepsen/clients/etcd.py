@@ -21,7 +21,7 @@ LOCK_TTL_S: Final = 2
 RENEWED_S: Final = 0.5
 """The time limit for renewing a lease."""
 _BROKEN: Final = (OSError, http.client.HTTPException, ValueError, KeyError)
-"""These exceptions mean that a request got no usable response."""
+"""Exceptions that mean that a request got no usable response."""
 
 
 def _text(encoded: str) -> str:

@@ -21,7 +21,7 @@ REFUSALS: Final = frozenset(
         ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
     ]
 )
-"""These errors prove that an offset commit was rejected. After any other, it may still succeed."""
+"""Errors that prove that an offset commit was rejected. After any other, it may still succeed."""
 
 
 def static_name(node: int, nodes: Sequence[int]) -> str | None:
@@ -42,8 +42,7 @@ class GroupClient:
         self._keys = list(group.partitions)
         self._member = WorkloadMember(group, instance)
         self._lives = [Identity(), Identity()]
-        """This holds two pairs of member id and generation: the one from before the consumer's last
-        join of its group, and the current one."""
+        """The member id and generation from before the last join, and the current ones."""
 
     async def invoke(self, f: str, value: Any) -> Any:
         """Execute the consumer group operation named `f`: `join`, `leave`, `commit`, `late` (a

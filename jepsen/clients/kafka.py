@@ -29,8 +29,8 @@ SEND_S: Final = 5.0
 POLL_S: Final = 0.1
 POLLED_MAX: Final = 500
 NAME: Final = "jepsen"
-"""This is the default prefix of the names of the test's topics and consumer groups. A run on a
-cluster that others use too gets another prefix."""
+"""The default prefix of the test's topics and consumer groups. A run on a cluster that others use
+too gets another prefix."""
 ONCE: Final = {"acks": 1, "enable.idempotence": False, "retries": 0}
 """With these settings, a producer waits only for the leader's acknowledgement, and never
 retries."""
@@ -38,7 +38,7 @@ PARTITIONS: Final = 2
 """Each test topic has this many partitions. Workloads number the partitions across all topics, and
 call these numbers keys: 0 and 1 are in the first topic."""
 REPLICAS_MAX: Final = 7
-"""This is the highest replication factor that quorate allows."""
+"""The highest replication factor that quorate allows."""
 _NEVER_SENT: Final = frozenset(
     [KafkaError._PURGE_QUEUE, KafkaError.MSG_SIZE_TOO_LARGE, KafkaError._QUEUE_FULL]
 )

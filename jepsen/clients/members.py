@@ -27,8 +27,7 @@ that has just resumed from a pause may not know yet that it was replaced, and ne
 out."""
 SESSION_MS: Final = 6_000
 REBALANCE_MS: Final = 2_000
-"""This is the consumer group's rebalance timeout: a member that has not rejoined after this many
-milliseconds is removed."""
+"""The rebalance timeout, after which a member that has not rejoined is removed."""
 BEAT_S: Final = 0.3
 GONE: Final = frozenset([ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.FENCED_INSTANCE_ID])
 """After these errors, the member has to join again with a new member id."""

@@ -39,8 +39,8 @@ WAIT_MS: Final = 100
 """How long a poll waits for records."""
 POLL_BYTES: Final = 1 << 18
 FILLER: Final = Record(key=b"filler", value=b"%d" % REPLACED)
-"""This record is mixed into the test's batches to give compaction something to remove: all its
-copies share one key, whereas every other record has its own."""
+"""Mixed into the batches to give compaction something to remove: all its copies share one key,
+whereas every other record has its own."""
 FILLERS_MAX: Final = 5
 REFUSALS: Final = frozenset(
     [
@@ -49,7 +49,7 @@ REFUSALS: Final = frozenset(
         ErrorCode.INVALID_SHARE_SESSION_EPOCH,
     ]
 )
-"""These errors prove that acknowledgements were rejected. After any other, they may be stored."""
+"""Errors that prove that acknowledgements were rejected. After any other, they may be stored."""
 
 
 class PhantomRecords(AssertionError):

@@ -27,8 +27,7 @@ PADDING: Final = bytes(100)
 _COMPACTED: Final = {"cleanup.policy": "compact", "min.cleanable.dirty.ratio": "0.01"}
 BY_SIZE: Final = _COMPACTED | {"segment.bytes": "2000"}
 BY_TIME: Final = _COMPACTED | {"segment.ms": "1000"}
-"""These are the settings of a compacted topic that rolls its segments every second. They are for
-brokers that refuse a tiny `segment.bytes`, as Kafka does."""
+"""Rolls segments every second, for brokers that refuse a tiny `segment.bytes`, as Kafka does."""
 
 
 class TableClient:

@@ -22,8 +22,7 @@ REFUSALS: Final = frozenset(
         ErrorCode.INVALID_REPLICATION_FACTOR,
     ]
 )
-"""These errors prove that a change of a topic was rejected. After any other, it may still
-happen."""
+"""Errors that prove that a change of a topic was rejected. After any other, it may still happen."""
 
 
 class TopicsClient:

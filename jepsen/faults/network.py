@@ -70,8 +70,7 @@ it, take the first.
 
 
 OF_CLIENTS: Final = ("clients", "unplugged")
-"""These shapes of a network partition (keys of `SHAPES`) also disturb links between a node and the
-clients, not only links between nodes."""
+"""The `SHAPES` that also disturb the links between a node and the clients."""
 HITS: Final[dict[Effect, str]] = {
     "cut": "stopped",
     "slow": "delayed",

@@ -1,4 +1,4 @@
-"""This package handles histories: the clients' timed operations, which are all checkers see.
+"""Histories: the clients' timed operations, which are all that checkers see.
 
 - `operation` defines the lines of a history.
 - `files` stores histories as JSON lines.

@@ -1,4 +1,4 @@
-"""This module reads and writes histories in EDN, the format of Jepsen's own checkers.
+"""Reads and writes histories in EDN, the format of Jepsen's own checkers.
 
     {:type :ok, :process 0, :f :send, :value [[:send 5 [0 1]]], :time 12, :index 1}
 
@@ -42,7 +42,7 @@ _TOKEN: Final = re.compile(
 )
 _STRING_END: Final = re.compile(r'(?:[^"\\]|\\.)*+"')
 _DISCARD: Final = object()
-"""This marks EDN's `#_` among the parsed items; it drops the next value."""
+"""EDN's `#_` among the parsed items; it drops the next value."""
 _NUMBER: Final = re.compile(r"([+-]?\d+)(\.\d*)?([eE][+-]?\d+)?[NM]?")
 _TAG: Final = re.compile(r"#[^#_{]")
 _NAME: Final = re.compile(r"[A-Za-z][\w.*+!?<>=-]*(/[\w.*+!?<>=-]+)?", re.ASCII)
@@ -82,18 +82,17 @@ def _line_by_line(reader: _Reader, lines: list[str], path: Path, first: int) -> 
 
 
 class _Reader:
-    """This parses EDN line by line, and keeps only the operation that is still incomplete."""
+    """Parses EDN line by line, and keeps only the operation that is still incomplete."""
 
     def __init__(self) -> None:
         self._items: list[Any] = []
-        """These are the items parsed so far within the innermost open bracket."""
+        """The items so far within the innermost open bracket."""
         self._outer: list[tuple[str, list[Any]]] = []
-        """This is the stack of open brackets, each with the items before it."""
+        """The stack of open brackets, each with the items before it."""
         self._string: list[str] = []
-        """These are the lines of a string whose closing quote has not come yet."""
+        """The lines of a string whose closing quote has not come yet."""
         self._size = 0
-        """This counts the characters of EDN that were read since the line on which the last
-        complete operation ended."""
+        """Characters read since the line on which the last complete operation ended."""
         self._found: list[Op] = []
 
     def is_inside(self) -> bool:

@@ -1,4 +1,4 @@
-"""This module stores histories as JSON lines: one operation each, without its empty fields.
+"""Stores histories as JSON lines: one operation each, without its empty fields.
 
 Jepsen's `index` is the line number, counted from 0. Keys of maps become strings, as in JSON. Files
 of other programs may have more fields, which are ignored, or be one array of operations.
@@ -25,7 +25,7 @@ from metadata.input.files import HISTORY, InvalidFile
 
 
 class _Line(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True, gc=False):
-    """This is the JSON schema of a history's line: the fields of `Op`, in the same order."""
+    """The JSON schema of a history's line: the fields of `Op`, in the same order."""
 
     type: Literal["invoke", "ok", "fail", "info"]
     process: int | str
@@ -36,18 +36,17 @@ class _Line(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True, gc=F
 
 
 class _WiderLine(_Line, forbid_unknown_fields=False):
-    """This is the schema of a line from another program, whose unknown fields are ignored."""
+    """A line from another program, whose unknown fields are ignored."""
 
 
 _EDN = re.compile(rb"\s*(?:[\[(]\s*)?(?:[;#]|\{\s*:)")
-"""This matches the beginning of a history file in EDN, Jepsen's format. It never matches a file in
-JSON."""
+"""Matches the beginning of a history in EDN, and never that of one in JSON."""
 _NOT_JSON = "this is not JSON; the name of a file in Jepsen's format ends with .edn"
 _ENCODER = msgspec.json.Encoder()
 _DECODER = msgspec.json.Decoder(_Line)
 _WIDER, _ANY = msgspec.json.Decoder(_WiderLine), msgspec.json.Decoder(dict[str, msgspec.Raw])
 _operation = partial(tuple.__new__, Op)
-"""This builds an `Op` like `Op._make`, but without the cost of a Python function call."""
+"""`Op._make` without the cost of a Python function call."""
 _AS_LIST = bytes.maketrans(b"{", b"[")
 _NOT_OPENING = bytes(set(range(256)) - set(b"[{\n"))
 _MANY_LEVELS = b"[" * (files.DEPTH_MAX + 1)
@@ -77,7 +76,7 @@ class Recorder:
 
 
 class Recording:
-    """This iterates over the history in a JSON file, and reads the file again for each iteration.
+    """The history in a JSON file, which is read again for each iteration.
 
     Raises ValueError with the number of an invalid line. To keep all of a long history in memory,
     disable the garbage collector (`gc_disabled`): this is three times as fast.
@@ -86,7 +85,7 @@ class Recording:
     def __init__(self, path: Path) -> None:
         self.path = path
         self.truncated = False
-        """This is true if the last line was incomplete and so ignored, as after a killed run."""
+        """Whether the last line was incomplete and so ignored, as after a killed run."""
         self._whole: list[Op] | None = None
         """If the file is one JSON array, its operations are cached here after the first
         iteration."""

@@ -26,18 +26,18 @@ def with_defaults(fields: dict[str, Any]) -> dict[str, Any]:
 
 
 class Completed(NamedTuple):
-    """This is a history converted to the form that our runs record, with notes on its origin."""
+    """A history converted to the form that our runs record, with notes on its origin."""
 
     history: Iterable[Op]
     has_times: bool = True
     """If this is false, the file had no times, and each line's time is its number in
     microseconds."""
     has_other_faults: bool = False
-    """This is true if the history's faults were recorded by the original Jepsen's nemesis. Reports
-    plot such faults, but checkers do not get them."""
+    """Whether the original Jepsen's nemesis recorded the faults. Reports plot such faults, but
+    checkers do not get them."""
     is_ours: bool = True
-    """This is true if the history appears to come from this test suite, and not from another
-    program. This suite heals all faults at the end, so writes can be expected to succeed again."""
+    """Whether the history appears to come from this suite, which heals all faults at the end, so
+    that writes can be expected to succeed again."""
 
     def judged(self) -> Iterable[Op]:
         """Return the history for the checkers. If the original Jepsen recorded it, its nemesis's

@@ -1,4 +1,4 @@
-"""This module defines the lines of a history: invocations and completions of operations.
+"""The lines of a history: invocations and completions of operations.
 
 The fields are Jepsen's. An operation completes as `ok`, `fail` (it certainly had no effect) or
 `info` (unknown: it may take effect at any later time, or never). A process executes one operation
@@ -17,9 +17,10 @@ OK: Final = "ok"
 FAIL: Final = "fail"
 INFO: Final = "info"
 NEMESIS: Final = "nemesis"
-"""This process injects faults. Each of its operations has a line at its start and at its end."""
+"""The process that injects faults. Each of its operations has a line at its start and at its
+end."""
 HEAL: Final = "heal"
-"""This operation of the nemesis ends all faults."""
+"""The nemesis's operation that ends all faults."""
 RUN: Final = "run"
 """The nemesis writes an entry with this operation name at the very start and at the very end of a
 history; it is not a fault. A history with only the first entry was cut short. Other programs and
@@ -31,23 +32,22 @@ consumer was assigned these partitions, or had them revoked."""
 
 
 class Op(NamedTuple):
-    """This is one line of a history: the invocation or the completion of an operation."""
+    """One line of a history: the invocation or the completion of an operation."""
 
     type: str
     process: int | str
     f: str
-    """This is the name of the operation, such as `read` or `send`."""
+    """The name of the operation, such as `read` or `send`."""
     value: Any = None
-    """This is the operation's argument or result, made of JSON's types."""
+    """The argument or result, made of JSON's types."""
     time: int = 0
-    """This is the time in nanoseconds since the run began."""
+    """Nanoseconds since the run began."""
     error: Any = None
-    """This explains a failed or unknown outcome to people."""
+    """For people: why the operation failed, or its outcome is unknown."""
 
 
 Mention = tuple[int | str, str, int]
-"""This is a short reference to a history entry: its process, operation name and time. It is all
-that a message about an anomaly needs to name the operation."""
+"""A line's process, operation name and time: all that a message needs to refer to it."""
 
 
 def mention(op: Op) -> Mention:
@@ -67,16 +67,16 @@ def mentioned(line: Mention) -> str:
 
 
 new: Final = tuple.__new__
-"""This is a fast constructor for named tuples. `new(Op, fields)` takes a third of the time of
+"""A fast constructor for named tuples. `new(Op, fields)` takes a third of the time of
 `Op(*fields)`, and a fifth of that of `_replace`."""
 
 
 class HistoryCall(NamedTuple):
-    """This pairs the invocation of an operation with its completion."""
+    """The invocation of an operation with its completion."""
 
     invoke: Op
     end: Op | None
-    """This is None if the history ends first, which checkers treat as an unknown outcome."""
+    """None if the history ends first, which checkers treat as an unknown outcome."""
 
 
 def calls(history: Iterable[Op]) -> Iterator[HistoryCall]:

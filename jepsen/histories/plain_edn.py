@@ -15,10 +15,10 @@ CHARACTERS_MAX: Final = 1 << 22
 """The fast parser refuses texts with more characters than this. They go to the general EDN parser,
 which stops at the first error instead of processing the whole text."""
 _TEXT: Final = re.compile(r'[:"]((?<=:)[^\s,;\\()\[\]{}]++|(?<=")(?:[^"\\]|\\.)*+)"?')
-"""This matches a keyword or a string, and captures its text. It never has to search twice: a quote
-in a keyword is an error in the JSON, and a string without an end takes the rest."""
+"""Matches a keyword or a string, and captures its text. It never has to search twice: a quote in a
+keyword is an error in the JSON, and a string without an end takes the rest."""
 _HOLE: Final = "\0"
-"""This placeholder stands for each keyword or string while the rest is rewritten as JSON."""
+"""Stands for each keyword or string while the rest is rewritten as JSON."""
 _ONLY_BRACKETS: Final = bytes.maketrans(b"{}", b"[]"), bytes(set(range(256)) - set(b"[]{}"))
 
 

@@ -17,8 +17,7 @@ def indexed(history: Iterable[Op]) -> list[Span]:
 
 
 class Success(NamedTuple):
-    """This is an operation that completed as `ok`, with the positions of its invocation and its
-    completion in the history."""
+    """An `ok` operation, with the positions of its invocation and completion in the history."""
 
     begun: int
     ended: int

@@ -26,14 +26,13 @@ from typing import Final, Literal, NamedTuple
 
 State = Literal["running", "paused", "down"]
 MARKER: Final = '{ ulimit -S -w "$mark" || ulimit -S -x "$mark"; } 2>/dev/null'
-"""This shell code tags a shell and all its descendants with the number `$mark`, by setting it as
-their resource limit on file locks. dash and bash use different `ulimit` options for that limit."""
+"""Shell code that gives a shell and its descendants the marker `$mark`. dash and bash use different
+`ulimit` options for that limit."""
 SIGNAL_S: Final = 5.0
-"""After pausing or killing a node's processes, wait at most this many seconds until they have
-stopped or exited."""
+"""How long to wait for paused or killed processes to stop or exit."""
 BRIEF_STOP_S: Final = 0.5
-"""Before SIGTERM is sent, a node's processes get at most this many seconds to stop on SIGSTOP. The
-wait is short because processes of other users cannot be signalled, and so never stop."""
+"""How long processes get to stop on SIGSTOP before SIGTERM is sent. The wait is short because
+processes of other users cannot be signalled, and so never stop."""
 POLL_S: Final = 0.005
 _STILL: Final = frozenset("TtDZ")
 """A process in one of these states makes no progress: it is stopped (T, t), is a zombie (Z), or
@@ -44,9 +43,7 @@ _marking: Final = threading.Lock()
 
 @contextmanager
 def marking(marker: int) -> Iterator[None]:
-    """Tag the processes that are started inside the `with` block with the number `marker`, so that
-    they can be found later. The tag is their inherited resource limit on file locks, and is only
-    set on Linux."""
+    """Give `marker` to the processes that are started inside the `with` block (Linux only)."""
     with _marking, ExitStack() as stack:
         if sys.platform == "linux":
             before = resource.getrlimit(_RLIMIT_LOCKS)
@@ -87,8 +84,7 @@ def _processes() -> Iterator[_Process]:
 
 
 class _Census:
-    """Scans this machine for all processes and their resource limits, and shares each scan between
-    threads.
+    """Scans all processes and their resource limits, and shares each scan between threads.
 
     Threads that ask during one scan share the next, so that killing the processes of a thousand
     nodes does not take a thousand scans.
@@ -125,8 +121,7 @@ def _send(pids: Iterable[int], number: int) -> None:
 
 
 class ProcessTree:
-    """The processes that descend from `root`, the leader of a process group, which may have
-    exited."""
+    """The descendants of `root`, the leader of a process group, which may have exited."""
 
     def __init__(self, root: int, marker: int) -> None:
         self._root = root
@@ -134,8 +129,7 @@ class ProcessTree:
         self._included: set[int] = set()
 
     def include(self, *pids: int) -> None:
-        """Count these processes as part of the node's process tree while they run, even if they
-        have neither its process group nor its tag (an inherited resource limit)."""
+        """Count these processes in while they run, even without the process group or the marker."""
         self._included.update(pids)
 
     def _members(self) -> dict[int, str]:
@@ -189,8 +183,10 @@ class ProcessTree:
         _send(reversed(self._members()), signal.SIGCONT)
 
     def terminate(self) -> None:
-        """Send SIGTERM to all of a node's processes. They are paused with SIGSTOP while that
-        happens, because a newly forked child could otherwise miss the signal."""
+        """Send SIGTERM to all processes.
+
+        They are stopped meanwhile, because a newly forked child could otherwise miss the signal.
+        """
         members = self._stop(BRIEF_STOP_S)
         self.include(*members)
         _send(members, signal.SIGTERM)

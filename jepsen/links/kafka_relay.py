@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from partitions.api.data.refused_batches import Origin, RefusedBatches
 
 REQUEST_BYTES_MAX: Final = 100 * 1024 * 1024
-"""This is Kafka's default for `socket.request.max.bytes`."""
+"""Kafka's default for `socket.request.max.bytes`."""
 UNREAD: Final = -1
 """The API key under which encrypted data is counted."""
 AGAIN: Final = ErrorCode.NOT_ENOUGH_REPLICAS

@@ -13,14 +13,12 @@ from jepsen.links.links import Effect, Links
 
 class Kind(NamedTuple):
     missing: Callable[[], str | None]
-    """This function returns why this machine cannot use this way of injecting network faults
-    (network namespaces or TCP proxies), or None if it can."""
+    """Returns why this machine cannot use this kind of links, or None if it can."""
     lacks: Callable[[], Mapping[Effect, str]]
-    """This function returns the network faults (such as `loss`) that this implementation of links
-    cannot inject, each with the reason. It creates no links."""
+    """Returns the faults (such as `loss`) that these links cannot inject, each with the reason. It
+    creates no links."""
     between: Callable[[int], AbstractContextManager[Links]]
-    """This function takes the number of nodes, and returns a context manager that sets up a network
-    between them into which faults can be injected."""
+    """Sets up the links between a given number of nodes."""
 
 
 KINDS: Final = {

@@ -27,7 +27,7 @@ ACTIONS: Final[dict[Effect, str]] = {
 """Maps each network fault to the nftables action that injects it, and counts the affected packets.
 The action for `slow` only counts, because netem adds the delay."""
 NETEM_DELAY = "{0:g}ms {0:g}ms".format(sum(SLOW_S) / 2 * 1000)
-"""These arguments of netem's `delay` make a link slow: the average added latency, and its
+"""The arguments of netem's `delay` for a slow link: the average added latency, and its
 variation."""
 _SUBNETS = 256
 _PEERS = "peers"

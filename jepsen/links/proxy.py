@@ -210,7 +210,7 @@ class Proxy:
         self._directions = directions
         self._socket: trio.socket.SocketType
         self._accepting: trio.CancelScope | None = None
-        """This scope cancels the accept loop. It is None while the proxy does not listen."""
+        """The scope of the accept loop; None while the proxy does not listen."""
         self.address = listen
 
     async def run(self, task_status: trio.TaskStatus[None]) -> None:

@@ -39,7 +39,7 @@ E = TypeVar("E", bound=IntEnum)
 END_OF_INPUT: Final = "\x04"
 CALM_S: Final = (0.0, 1.0)
 LASTS_S: Final = (0.5, 3.0)
-"""Random faults last between these numbers of seconds: briefly, because tests are short."""
+"""The shortest and the longest random fault: brief, because tests are short."""
 
 
 class FaultInjector:
@@ -62,8 +62,7 @@ class FaultInjector:
         self._requests_before = self._brokers.request_faults.count()
 
     def traffic(self) -> tuple[int, list[str]]:
-        """Return the number of requests that the test's clients have sent, and the Kafka APIs for
-        which the test planned an error that no request has triggered."""
+        """Return the test's request count, and the APIs whose planned error no request has met."""
         faults = self._brokers.request_faults
         return faults.count() - self._requests_before, faults.unmet()
 
@@ -72,8 +71,10 @@ class FaultInjector:
         return self._story
 
     def note(self, what: str, whom: Any = "", error: Any = None) -> None:
-        """Add a line about a fault or a heal to the test's log of faults. Calls with `whom` None,
-        by which the nemesis announces an event in advance, are ignored."""
+        """Add a line about a fault or a heal to the test's log of faults.
+
+        Calls with `whom` None, by which the nemesis announces an event in advance, are ignored.
+        """
         if whom is not None:
             self._log("healed" if what == HEAL else f"{what}: {described(what, whom)}")
 
@@ -81,13 +82,14 @@ class FaultInjector:
         self._story.append(f"{monotonic() - self._began:6.2f} s  {text}")
 
     def begin(self, fault: str, topic: str, partition: int) -> int:
-        """Inject the named fault, such as `kill:one` or `partition:clients`, into the leader of a
-        topic's partition. Return a number with which `end` ends the fault."""
+        """Inject a fault, such as `kill:one`, into a partition's leader; return a number for `end`.
+
+        Return a number with which `end` ends the fault.
+        """
         return self._begin(fault, self._brokers.leader_of(topic, partition))
 
     def begin_at_coordinator(self, fault: str, group: str) -> int:
-        """Inject a fault into the coordinator of a consumer group, and return a number for
-        `end`."""
+        """Inject a fault into a consumer group's coordinator; return a number for `end`."""
         return self._begin(fault, self._brokers.coordinator_of(group))
 
     def _begin(self, fault: str, node: int) -> int:
@@ -176,8 +178,7 @@ class Schedule:
 
 
 class Commands:
-    """Reads a test's requests for faults from standard input, as lines of JSON, and carries them
-    out on the fixture's brokers until the input ends."""
+    """Carries out the commands on standard input, until it ends."""
 
     def __init__(self, brokers: Brokers) -> None:
         self._brokers = brokers

@@ -65,8 +65,8 @@ class LiveNemesis:
         """Maps the name of each fault that is in force to its targets and the time of its start, in
         nanoseconds."""
         self._writes: Callable[[], int] = int
-        """This function returns how many writes have succeeded since faults stopped all nodes. The
-        default, `int`, is simply a function that returns 0."""
+        """Returns how many writes have succeeded since faults stopped all nodes. The default,
+        `int`, is simply a function that returns 0."""
 
     async def run(self, fault_sets: Iterable[FaultSet]) -> None:
         """Inject each of the `fault_sets` (faults that occur together) in turn, and heal it before

@@ -52,8 +52,8 @@ WATCH_S: Final = 2.0
 POLL_S: Final = 0.2
 BEFORE_HEAL: Final = "no fault now"
 ALWAYS_EFFECTIVE: Final = ("kill", "pause")
-"""These faults must have an effect on any system, unless another fault has already taken their
-target nodes down. If they never do, the test is inconclusive."""
+"""Faults that must have an effect on any system, unless another fault has already taken their nodes
+down. If they never do, the test is inconclusive."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -119,8 +119,8 @@ class LiveRun(RunContext):
         self.stuck = False
         """Whether a client was still unable to write long after the heal."""
         self.effects: list[dict[str, Any]] = []
-        """This table has a row for each injected fault: its name, targets and time, and whether it
-        had an effect."""
+        """A row for each injected fault: its name, targets and time, and whether it had an
+        effect."""
         self.client_nodes: list[int] = []
         """The node that each client process used, indexed by the process number."""
         self._missing = dict.fromkeys(plan.faults if plan.are_named else ())
@@ -131,8 +131,8 @@ class LiveRun(RunContext):
         ends. It is infinite while that schedule is not running."""
         self._leaders = LeaderChangeWatch(system)
         self._has_failed_over = True
-        """This becomes False if the run was to begin by isolating the leader, to force a failover,
-        but found no leader."""
+        """False if the run was to begin by isolating the leader, to force a failover, but found
+        none."""
         self._recent: set[int | str] = set()
         """The client processes that have invoked an operation since the test began to count the
         writes that succeed during a fault. Only their writes count, since earlier ones were already

@@ -17,8 +17,7 @@ from jepsen.reports.anomalies import told
 from metadata.input.text import printable
 
 TABLES: Final = ("availability", "effects")
-"""These entries of a run's statistics (`Verdict.figures`) are long tables, which are left out of a
-JUnit test case's output."""
+"""Keys of `Verdict.figures` with long tables, which a JUnit test case's output leaves out."""
 
 
 @dataclass(slots=True)

@@ -24,7 +24,7 @@ PARTITION_OF_KEY: Final = {key: (TOPIC, key) for key in range(PARTITIONS)}
 SEND_US: Final = 5_000_000
 POLL_US: Final = 1_000_000
 WAIT_MS: Final = 50
-"""This is the `fetch.max.wait.ms` of the simulated consumers."""
+"""The consumers' `fetch.max.wait.ms`."""
 DIGITS_MAX: Final = 20
 FETCHES_MAX: Final = 20
 """A poll fetches up to this many times, because segments may be so small that each batch needs its

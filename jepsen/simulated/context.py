@@ -29,7 +29,7 @@ class ClientPool(NamedTuple):
     """The clients keep working for this long after the last fault, so that there is enough to
     check."""
     settings: Mapping[str, str] = MappingProxyType({})
-    """These clients need the brokers to have these settings."""
+    """Broker settings that these clients need."""
 
 
 CLIENT_POOLS: Final = {
@@ -42,11 +42,10 @@ CLIENT_POOLS: Final = {
     "delay": ClientPool(9, 150.0, calm_s=1),
     "table": ClientPool(5, calm_s=1, settings={"log.cleaner.backoff.ms": "300"}),
 }
-"""This maps each kind of workload client that can be simulated to how many of them run, and at what
-rate."""
+"""How many clients of each kind run, and at what rate."""
 LOOK_S: Final = 0.05
 FATAL: Final = {"disk-error": errno.EIO, "disk-full": errno.ENOSPC, "file-modes": errno.EACCES}
-"""These faults may make a broker exit. The exit is no anomaly if its error message names the errno
+"""Faults that may make a broker exit. The exit is no anomaly if its error message names the errno
 given here for a fault of the run."""
 
 
@@ -61,13 +60,12 @@ class SimulatedContext(RunContext):
         self.resting = False
         """While this is True the clients pause, so that idle Raft groups hibernate."""
         self.in_force: dict[int, str] = {}
-        """This has the names of the active faults, by their number in the schedule."""
+        """The names of the active faults, by their number in the schedule."""
         self.planned: frozenset[str] = frozenset()
-        """These are the names of all faults that this simulation is scheduled to inject, including
-        any variant after a colon, as in `partition:one`."""
+        """All faults in the schedule, with their variants, as in `partition:one`."""
         self.beside: list[SimulatedContext] = []
-        """These are the contexts of the other workloads in the same run. Faults are recorded in
-        their histories too."""
+        """The contexts of the other workloads in the same run. Faults are recorded in their
+        histories too."""
         self.replicas_min = 1
         """Simulated cluster administrators keep at least this many replicas of each partition, and
         voters of the metadata quorum. It is 3 in runs that destroy or corrupt a broker's data, so

@@ -61,7 +61,7 @@ FEATURES: Final = {
     "one-replica": Feature(),
 }
 MAIN_WORKLOADS: Final = ("queue", "txn", "subscribe", "copy", "copy-once")
-"""These workloads use the same topic, so a run has exactly one of them."""
+"""Workloads that use the same topic, so that a run has exactly one of them."""
 SIDE_WORKLOADS: Final = {
     "table": 1,
     "admin": 1,
@@ -84,12 +84,12 @@ ACTIVITIES: Final = {
 """A swarm test may run these background activities beside its workload. Like SIDE_WORKLOADS, this
 maps each name to the lowest feature level of the cluster that supports it."""
 HISTORIES: Final = {"restore": 1, "clone": 1, "staging": levels.TIERED_STORAGE}
-"""These activities of a swarm test start brokers from copies of disks: a restore from snapshots, a
-cloned broker, and a second cluster that runs beside the original (`staging`). Each maps to the
-cluster feature level that it needs. They are chosen with a separate random generator, so they do
-not affect a seed's other choices."""
+"""Activities that start brokers from copies of disks: a restore from snapshots, a cloned broker,
+and a second cluster beside the original (`staging`). Each maps to the cluster feature level that it
+needs. They are chosen with a separate random generator, so they do not affect a seed's other
+choices."""
 GROUP_STORIES: Final = ("full-disks", "deletions")
-"""These activities test groups on full disks, and deletions under open transactions."""
+"""Activities that test groups on full disks, and deletions under open transactions."""
 DEAD_LETTER_TOPICS: Final[Mapping[str, dict[str, str]]] = {
     "plain": {},
     "compacted": {"cleanup.policy": "compact", "segment.bytes": "2000"},
@@ -130,8 +130,8 @@ class Draw(NamedTuple):
     compaction. Its producer remembers every record that it sent, so that the topic's content can be
     checked exactly."""
     queue_feature: str = ""
-    """This names the entry of FEATURES, such as `compaction`, whose settings the topic of the
-    share-group workload gets. If it is empty, the topic gets none."""
+    """The entry of FEATURES, such as `compaction`, whose settings the share group's topic gets;
+    empty for none."""
     activities: tuple[str, ...] = ()
     steps: tuple[ScheduledFault, ...] = ()
     lone_faults: tuple[str, ...] = ()
@@ -140,9 +140,9 @@ class Draw(NamedTuple):
     """The cluster is bootstrapped at this feature level, and upgraded while the faults run."""
     settings: tuple[tuple[str, str], ...] = ()
     tiny_share: float = 0.0
-    """This is the fraction of the brokers' internal thresholds that are set to a tiny value.
-    Thresholds (`raftlog.thresholds`) are the sizes and counts at which the code takes another path,
-    which short runs would otherwise never reach."""
+    """The fraction of the brokers' internal thresholds that are set to a tiny value. Thresholds
+    (`raftlog.thresholds`) are the sizes and counts at which the code takes another path, which
+    short runs would otherwise never reach."""
     wal_part_bytes: int = 64 * KIB
     has_little_memory: bool = False
     """If True, brokers may hold only a little unsynced data (UNSYNCED_BYTES), so that producers

@@ -122,8 +122,7 @@ class Power(BrokerFault):
 
 
 class DiskError(BrokerFault):
-    """This fault makes an fsync fail and lose the data that it should have written. The broker must
-    then stop."""
+    """Makes an fsync fail and lose the data that it should have written. The broker must stop."""
 
     met = "met a failed sync"
 
@@ -167,7 +166,7 @@ class DiskFull(BrokerFault):
 
 
 class DiskSlow(BrokerFault):
-    """This fault slows a broker's disk down, so that each fsync takes 20 to 200 ms."""
+    """Makes each fsync of a broker take 20 to 200 ms."""
 
     met = "met a slow sync"
 
@@ -269,8 +268,7 @@ def _set_rate(broker: SimBroker, ppm: int) -> None:
 
 
 class Transfer(BrokerFault):
-    """This fault makes brokers transfer all their leaderships to others, and lead nothing until it
-    ends."""
+    """Makes brokers transfer all their leaderships, and lead nothing until the fault ends."""
 
     met = "transferred a leadership"
 

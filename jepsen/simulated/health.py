@@ -33,7 +33,7 @@ class HealthCheck:
         """For each Raft group, every in-sync replica must have this index, which was committed more
         than LAG_MAX_US ago."""
         self._recent = deque[tuple[int, int, int]]()
-        """These are the samples of the last LAG_MAX_US, as (time, Raft group, commit index)."""
+        """The samples of the last LAG_MAX_US, as (time, Raft group, commit index)."""
         self._first_error = ""
         self._look()
 

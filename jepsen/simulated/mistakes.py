@@ -32,12 +32,11 @@ from raftlog.errors import RaftError
 from raftlog.types import ReplicaId
 
 COPY: Final = "clone:copy"
-"""This names the fault that starts a second broker process from a copy of a broker's data
-directory. Two processes with one identity could vote twice, so the fault may only hit a broker that
-the test keeps free of replicas and out of the metadata quorum."""
+"""The fault that starts a second broker process from a copy of a data directory. Two processes with
+one identity could vote twice, so the fault may only hit a broker that the test keeps free of
+replicas and out of the metadata quorum."""
 LOSSES: Final = ("lost-disk", "old-copy", "clone:twin", COPY)
-"""These faults end with a data directory being wiped or discarded, so its replicas are lost
-permanently."""
+"""Faults that end with a data directory being wiped or discarded, so that its replicas are lost."""
 NAMES: Final = ("file-modes", *LOSSES)
 LOOK_US: Final = 100_000
 CHANCE_US: Final = 5 * US

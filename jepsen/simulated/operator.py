@@ -131,8 +131,7 @@ NO_SUBJECT: Final = (ErrorCode.BROKER_ID_NOT_REGISTERED, ErrorCode.RESOURCE_NOT_
 
 Plan = Mapping[TopicPartition, Sequence[int] | None]
 Operation = Callable[[SimClient], Awaitable[bool]]
-"""This is one action of a simulated cluster administrator, such as moving a partition. It returns
-whether it had something to do."""
+"""An administrator's action, such as moving a partition. Returns whether it had something to do."""
 
 
 async def prepare(context: SimulatedContext) -> None:
@@ -174,8 +173,7 @@ def _nodes(partition: Partition) -> tuple[int, ...]:
 
 
 class _Operators:
-    """This simulates cluster administrators who take random actions, such as moving partitions or
-    draining brokers, and holds the state that they share."""
+    """Administrators who take random actions, such as moving partitions or draining brokers."""
 
     def __init__(self, context: SimulatedContext, random: Random) -> None:
         self._context, self._cluster, self._random = context, context.cluster, random

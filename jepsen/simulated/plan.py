@@ -33,8 +33,8 @@ class SimulationPlan(NamedTuple):
     mutants: tuple[str, ...] = ()
     """Names of deliberate bugs to add to the brokers: see `jepsen.mutants`."""
     given: swarm.Draw | None = None
-    """This overrides the mix of features and faults that the scenario `swarm` would choose from the
-    seed. Tests set it to run a specific mix."""
+    """For tests: a mix of features and faults that replaces the one that `swarm` would draw from
+    the seed. Tests set it to run a specific mix."""
 
     @property
     def draw(self) -> swarm.Draw | None:

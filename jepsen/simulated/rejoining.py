@@ -25,10 +25,10 @@ Heartbeat: TypeAlias = """(
     | wire.streams_group_heartbeat.StreamsGroupHeartbeatResponse
 )"""
 KINDS: Final = {"consumer": 1, "share": 1, "streams": 0}
-"""This maps each kind of group to the version of its heartbeat request."""
+"""The version of each kind of group's heartbeat request."""
 REJOINS: Final = 0.3
-"""This is the probability that a simulated group member rejoins its group with epoch 0, although
-the coordinator has not told it to."""
+"""The probability that a member rejoins with epoch 0, although the coordinator has not told it
+to."""
 PAUSE_S: Final = 0.1
 PATIENCE_S: Final = 10
 """After the faults, a member must get all partitions back within this time, which is far less than
@@ -74,7 +74,7 @@ class _Member:
     def __init__(self, client: Client, kind: str, name: str) -> None:
         self.epoch = 0
         self.partitions: set[int] = set()
-        """These are the partitions of the member's latest assignment."""
+        """The member's latest assignment."""
         self._client = client
         self._group = f"rejoining-{kind}"
         self._kind = kind

@@ -60,8 +60,8 @@ class Parameters(NamedTuple):
     padding_bytes_max: int
     """Clients pad the value of each record with up to this many bytes."""
     segment_bytes: int
-    """This is the `segment.bytes` of the workload's topic. Small values make the brokers roll
-    segments often, which exercises their recovery after a crash."""
+    """Of the workload's topic. Small values make the brokers roll segments often, which exercises
+    their recovery after a crash."""
     wire: LinkQuality
     """Every link of the network has this delay and loss."""
     spare_descriptors: int
@@ -103,8 +103,7 @@ class SimulatedRun:
             plan.seed, plan.scenario.brokers, voters=INITIAL_VOTERS, settings=dict(settings)
         )
         self.effects: list[dict[str, Any]] = []
-        """This has one dict for each injected fault, which tells the report whether that fault was
-        seen to have an effect."""
+        """For the report: each injected fault, and whether it was seen to have an effect."""
         self._plan = plan
         self._scenario = plan.scenario
         self._system = SimSystem(self.cluster, self._parameters.padding_bytes_max)

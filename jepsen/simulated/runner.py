@@ -31,13 +31,12 @@ class RunOutcome:
     verdict: Verdict
     history: Sequence[Op]
     digest: str
-    """This is the SHA-256 of the simulation's event log. It is equal for two runs with the same
-    workload, faults and seed."""
+    """The SHA-256 of the event log. It is equal for two runs with the same workload, faults and
+    seed."""
     operations: int
     simulated_us: int
     trace: str
-    """This is the simulation's event log as text, with the traceback of the exception that ended
-    it, if any."""
+    """The event log as text, with the traceback of the exception that ended the run, if any."""
 
 
 def run_seed(workload: str, faults: str | Sequence[str], seed: int) -> RunOutcome:

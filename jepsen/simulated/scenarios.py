@@ -28,13 +28,13 @@ ENDS: Final = ("power:one", "kill:one")
 DEPOSED: Final = (*ENDS, "partition:one", "pause:one", "restart")
 """Faults that make a broker lose its leaderships."""
 INVOLVED: Final = ("leader", "coordinator", "transactions")
-"""These roles name the brokers that a transaction needs: a partition's leader, the group
-coordinator and the transaction coordinator."""
+"""The roles of the brokers that a transaction needs: a partition's leader, the group coordinator
+and the transaction coordinator."""
 SUPERSEDED: Final = (*DEPOSED, "partition:unheard", "partition:link")
-"""These faults depose a leader, including some after which it may not know that it was replaced."""
+"""Faults that depose a leader, including some after which it may not know that it was replaced."""
 SHARING: Final = ("leader", "coordinator", "shares")
-"""These roles name the brokers that a share group needs: a partition's leader, the group
-coordinator and the share coordinator."""
+"""The roles of the brokers that a share group needs: a partition's leader, the group coordinator
+and the share coordinator."""
 STORM: Final = (*ENDS, "partition:one", "partition:unheard", "partition:link", "pause:one")
 
 
@@ -63,10 +63,10 @@ class Scenario(NamedTuple):
     """If True, the workload has only a few slow clients, so that the simulation spends its CPU time
     on what else the scenario runs, such as a scripted sequence of faults."""
     prepare: Callable[[SimulatedContext], Awaitable[None]] | None = None
-    """This runs after the brokers have started, and before the workload's topic is created."""
+    """Runs after the brokers have started, and before the workload's topic is created."""
     script: Callable[[SimulatedContext], Awaitable[None]] | None = None
-    """This optional coroutine drives the cluster step by step into a situation that random faults
-    seldom reach. It runs after the scheduled faults, while the clients are still working."""
+    """Drives the cluster step by step into a situation that random faults seldom reach. It runs
+    after the scheduled faults, while the clients are still working."""
 
 
 def _to_each(faults: Sequence[str], random: Random) -> list[str]:

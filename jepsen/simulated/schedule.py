@@ -24,7 +24,7 @@ class ScheduledFault(NamedTuple):
 
     at_s: float
     fault: str
-    """This is the fault's name, optionally followed by the first broker to hit, by number or role:
+    """The fault's name, optionally followed by the first broker to hit, by number or role:
     `kill:one controller`."""
     lasts_s: float
 

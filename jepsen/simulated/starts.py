@@ -34,7 +34,7 @@ def any_call(random: Random, most: int) -> int:
 
 
 class StartCrash(Mistake):
-    """This fault kills a broker, or cuts its power, in the middle of several startups in a row."""
+    """Kills a broker, or cuts its power, in the middle of several startups in a row."""
 
     async def run(self) -> None:
         async with kept_down(self._cluster, self._broker):
@@ -64,8 +64,7 @@ class StartCrash(Mistake):
 
 
 class LateMount(StartCrash):
-    """This fault starts a broker before the volume with its partitions, or with its write-ahead
-    log, is mounted."""
+    """Starts a broker before the volume with its partitions or its write-ahead log is mounted."""
 
     async def run(self) -> None:
         cluster, broker = self._cluster, self._broker

@@ -93,8 +93,7 @@ class SimClocks:
 
 
 class SimSystem:
-    """This bundles what the faults and workloads of a simulated test act on: its brokers, network
-    links, wall clocks and clients."""
+    """What a simulated test's faults and workloads act on: brokers, links, clocks and clients."""
 
     def __init__(self, cluster: SimCluster, padding_bytes_max: int) -> None:
         self.cluster = cluster
@@ -143,8 +142,10 @@ class SimSystem:
 
 
 class FaultedBrokers:
-    """This is the interface through which one fault kills, pauses or restarts simulated brokers, as
-    `System` is for real ones. `heal` restarts the brokers that the fault has stopped."""
+    """How one fault kills, pauses or restarts simulated brokers; `System` does so for real ones.
+
+    `heal` restarts the brokers that the fault has stopped.
+    """
 
     def __init__(self, system: SimSystem, whom: str, random: Random, until_us: int) -> None:
         """Put the broker that `whom` selects (see `select_node`) first in `nodes`, and the others

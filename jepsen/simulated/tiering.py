@@ -74,8 +74,8 @@ class Weather:
         self.in_force: list[BucketFault] = []
         self.last_effect_us = 0
         self.reads: dict[tuple[int, int], RemoteCounters] = {}
-        """These counters say how much each broker process has read from the object store. The key
-        is its node id, and how often that node had been started."""
+        """How much each broker process has read from the object store, by node id and number of the
+        start."""
         self._cluster = cluster
         self._watch = watch
         self.bucket = cluster.world.bucket
@@ -97,7 +97,7 @@ class Weather:
 
 
 class BucketFault(Fault):
-    """This fault disturbs the simulated object store in one of these ways:
+    """Disturbs the simulated object store in one of several ways.
 
     - It is `slow`, is unreachable (`gone`), or returns `errors`.
     - It loses responses (`unanswered`), or carries out requests long after they have failed
@@ -181,8 +181,8 @@ class Tiers:
         self._has_offsets = isinstance(workload, QueueWorkload) and not isinstance(
             workload, CopyWorkload
         )
-        """This is True if the workload's checker can cope with extra consumers that reread
-        partitions, and with DeleteRecords. Only then does the run add those two activities."""
+        """Whether the workload's checker can cope with extra consumers that reread partitions, and
+        with DeleteRecords. Only then does the run add those two activities."""
 
     async def use(self) -> None:
         """Exercise tiered storage beside the workload until the faults end: reassign replicas, and

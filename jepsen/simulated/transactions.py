@@ -27,11 +27,11 @@ RECORDS_MAX: Final = 30
 """A batch has at most this many records, so that it is smaller than `max.message.bytes` even with
 the longest padding."""
 KILLED_AT, PAUSED_AT, ABORTED_AT = 0.003, 0.006, 0.05
-"""These are the cumulative probabilities that a transaction's client is killed, is paused, or
-aborts on purpose."""
+"""The cumulative probabilities that a transaction's client is killed, is paused, or aborts on
+purpose."""
 IMPATIENT: Final = 0.03
-"""This is the probability that a client does not wait for the outcome of its commit or abort. A new
-client then takes over, while the old transaction may still commit."""
+"""The probability that a client does not wait for the outcome of its commit or abort. A new client
+then takes over, while the old transaction may still commit."""
 IMPATIENT_US_MAX: Final = 5_000
 KILLED: Final = Unknown("killed")
 ON_PURPOSE: Final = Failed("on purpose")
@@ -53,9 +53,9 @@ EXCLUDED: Final = frozenset(
 """A producer gets these errors when it was fenced, or when its consumer group has rebalanced. They
 are no anomaly."""
 TIMED_OUT: Final = ErrorCode.INVALID_TXN_STATE
-"""This error is no anomaly if the transaction may already be over, because it timed out or the
-client's successor aborted it. A produce request gets it if the transaction ends while the partition
-verifies it, and, as in Kafka, so does a commit that arrives just after the abort."""
+"""No anomaly if the transaction may already be over, because it timed out or the client's successor
+aborted it. A produce request gets it if the transaction ends while the partition verifies it, and,
+as in Kafka, so does a commit that arrives just after the abort."""
 
 
 class _Offsets(NamedTuple):
@@ -88,11 +88,9 @@ class SimTransactionClient(MemberClient):
         """If True, the producer gets a new epoch before its next transaction."""
         self._replaced = False
         self._offsets: _Offsets | None = None
-        """These consumer offsets will be committed with the current transaction, if there are
-        any."""
+        """The consumer offsets to commit with the current transaction, if any."""
         self._before: dict[int, int] = {}
-        """These are the consumer's positions before the transaction, to which an abort rewinds
-        it."""
+        """The consumer's positions before the transaction, to which an abort rewinds it."""
 
     def _new_producer(self, number: int) -> TransactionalProducer:
         """Create a producer. One with an odd `number` has the transactional id of its predecessor,

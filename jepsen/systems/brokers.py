@@ -39,8 +39,8 @@ class BrokerSystem(Processes):
 
     separate_clients: ClassVar[frozenset[str]] = frozenset(["txn"])
     relay: Callable[[], Relay] = PassThrough
-    """This function creates the filter through which a proxy passes the data of each client
-    connection, for example to inject errors. The default forwards everything unchanged."""
+    """Creates the filter through which a proxy passes each client connection's data, for example to
+    inject errors. The default forwards everything unchanged."""
     no_reassignments = ""
     client_security = ClientSecurity()
     left_behind: Sequence[str] = ()

@@ -13,8 +13,8 @@ from raftlog import system
 
 SOURCE: Final = Path(__file__).with_name("clock.c")
 _WRONG_NS: Final = struct.Struct("=q")
-"""This is the binary format of a number of nanoseconds. A test shifts a node's clock through a file
-with two of them: the offset to add to the real time, and the last offset that the node has read."""
+"""A number of nanoseconds. A test shifts a node's clock through a file with two of them: the offset
+to add to the real time, and the last offset that the node has read."""
 
 
 class Clocks:

@@ -25,7 +25,7 @@ OPTIONS: Final = (
     *("-server", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20"),
     *("-XX:InitiatingHeapOccupancyPercent=35", "-XX:+ExplicitGCInvokesConcurrent"),
 )
-"""These are the JVM options of Kafka's own start script, except for the heap size."""
+"""The JVM options of Kafka's own start script, except for the heap size."""
 LOGGING: Final = """
 appender.console.type = Console
 appender.console.name = console

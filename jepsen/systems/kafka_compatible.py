@@ -43,8 +43,8 @@ NEEDS: Final = {
 if the brokers are not child processes of the test, which could simply send them signals."""
 PAIRS: Final = (("pause", "resume"), ("fault", "heal"))
 OF_CLIENTS: Final = ("kill-clients", "pause-clients")
-"""These faults kill or pause only the test's own client processes, so they are possible even on a
-cluster that the test does not control."""
+"""Faults that hit only the test's own client processes, and so are possible even on a cluster that
+the test does not control."""
 
 
 class KafkaCompatible(BrokerSystem):

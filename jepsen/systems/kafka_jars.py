@@ -16,7 +16,7 @@ COMPLETE = ".complete"
 PACKAGE = "org.apache.kafka.tools."
 TOOL_S = 90.0
 SHORT_LIVED = ("-Xmx192m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xshare:auto")
-"""These JVM options make short-lived tools start fast and use little memory."""
+"""JVM options with which short-lived tools start fast and use little memory."""
 
 
 class MissingTool(Exception):

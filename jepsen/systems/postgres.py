@@ -67,8 +67,8 @@ if [ ! -e "$home/data" ]; then
 fi
 exec $as "$bin/postgres" -D "$home/data" "$@"
 """
-"""This script starts the server. It runs on the node's machine, so it makes all decisions that
-depend on that machine."""
+"""Starts the server. It runs on the node's machine, so it makes all decisions that depend on that
+machine."""
 
 
 class Postgres(Processes):

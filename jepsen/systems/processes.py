@@ -49,7 +49,7 @@ class Processes:
     no_reassignments: ClassVar[str] = "it has no partitions that can move"
     """Why partitions cannot move to other nodes; empty if they can."""
     stop_signal: ClassVar[signal.Signals] = signal.SIGTERM
-    """This signal asks a node to shut down gracefully."""
+    """The signal for a graceful shutdown."""
     start_timeout_s = READY_S
     """How long nodes may take to serve after their start; `--start-timeout` sets it."""
     failover_s: float | None = None

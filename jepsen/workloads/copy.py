@@ -17,8 +17,8 @@ from jepsen.workloads.queue import IDLE_POLLS_MAX, MOVED, QueueWorkload
 from jepsen.workloads.workload import Invocation
 
 SOURCES: Final = (0, 1)
-"""These workload keys stand for the two partitions of the source topic. Their records are copied to
-keys 2 and 3, the partitions of the target topic."""
+"""The keys of the source topic's two partitions. Their records are copied to keys 2 and 3, the
+partitions of the target topic."""
 
 
 class CopyWorkload(QueueWorkload):

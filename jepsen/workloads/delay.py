@@ -28,7 +28,7 @@ HOUR_MS: Final = 3_600_000
 BURST_MAX: Final = 4
 """A write has at most this many records, which form one batch."""
 WRITE, CANCEL, TRIM = 0.45, 0.53, 0.58
-"""These thresholds on a random number from 0 to 1 choose the next operation. Below WRITE, it writes
+"""Thresholds on a random number from 0 to 1 that choose the next operation. Below WRITE, it writes
 delayed records; below CANCEL, it cancels some; below TRIM, it deletes the delivered records that
 have been read; otherwise, it reads."""
 NEAR_MS: Final = 2 * DELAY_MS_MAX

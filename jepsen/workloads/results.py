@@ -39,9 +39,8 @@ class ResultShape(NamedTuple):
     example: Any
     has_shape: Shape = anything
     answers: Answers | None = None
-    """This function takes an operation's request and its result, and returns whether they belong
-    together, for example by naming the same key. It is None if the workload's own checker compares
-    them, or if any result will do."""
+    """Returns whether a request and a result belong together, for example by naming the same key.
+    It is None if the workload's own checker compares them, or if any result will do."""
     remark: str = ""
 
 

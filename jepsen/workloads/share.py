@@ -30,9 +30,9 @@ BAD: Final = 20
 """One in this many records is released by its consumer on every delivery, and another one is always
 rejected, so that both end in the dead-letter topic."""
 KEPT, RENEWED, PARTLY = 0.05, 0.15, 0.3
-"""These thresholds on a random number from 0 to 1 decide what a consumer does with the records that
-it has polled. Below KEPT, it sets them aside unacknowledged; below RENEWED, it renews their locks;
-below PARTLY, it acknowledges some of them; otherwise, all."""
+"""Thresholds on a random number from 0 to 1 that decide what a consumer does with polled records.
+Below KEPT, it sets them aside unacknowledged; below RENEWED, it renews their locks; below PARTLY,
+it acknowledges some of them; otherwise, all."""
 LATE: Final = 0.05
 """The probability that a consumer's next operation acknowledges the records that it had set aside
 earlier. Some of their acquisition locks have expired by then."""

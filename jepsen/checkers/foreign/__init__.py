@@ -1,4 +1,4 @@
-"""This package checks workloads that only other programs run, such as Jepsen's own tests.
+"""Checkers for workloads that only other programs run, such as Jepsen's own tests.
 
 `counter` checks additions and reads of a number, `unique_ids` a generator of ids, and `knossos` has
 the models of Knossos for the linearizability checker. `jepsen.analysis` offers them by name.

@@ -1,4 +1,4 @@
-"""This module has Knossos's models, in which a read of None is unknown and fits every state."""
+"""Knossos's models, in which a read of None is unknown and fits every state."""
 
 from __future__ import annotations
 
@@ -47,4 +47,4 @@ def multi_register(initial: State = None) -> Model:
 
 
 MUTEX: Final = Model(_mutex, initial=False, finite=True)
-"""This models a lock with `acquire` and `release`, and without fencing tokens."""
+"""A lock with `acquire` and `release`, and without fencing tokens."""

@@ -1,4 +1,4 @@
-"""This package checks whether transactions have an order that the consistency model allows.
+"""Checks whether transactions have an order that the consistency model allows.
 
 - `list_append` checks transactions that append to lists and read them, `registers` those that write
   values, and `logs` those on logs like Kafka's.

@@ -35,11 +35,11 @@ from jepsen.checkers.transactions.dependencies import (
 
 _TIMES: Final = (PROCESS, REALTIME)
 _FREE: Final = (*_TIMES, ONWARD)
-"""These kinds of dependency edges (process order, real time, and the second half of a split `rw`
-edge) do not count toward a cycle's length, because the report merges them with adjacent edges."""
+"""Edges that do not count toward a cycle's length, because the report merges them with adjacent
+ones: process order, real time, and the second half of a split `rw` edge."""
 _SUFFIXES: Final = {"": (), "-process": (PROCESS,), "-realtime": _TIMES}
-"""This maps each suffix of Elle's anomaly names, as in `G1c-realtime`, to the ordering edges that
-such a cycle may use besides data dependencies: none, process order, or also real time."""
+"""For each suffix of Elle's anomaly names, as in `G1c-realtime`, the ordering edges that such a
+cycle may use besides data dependencies."""
 
 STEPS_MAX: Final = 100_000
 """The search for a short dependency cycle follows at most about this many edges in one strongly
@@ -50,7 +50,7 @@ searches get a hundredth of that, because their cycles are only counted, and not
 
 
 class Cycle(NamedTuple):
-    """This is a named dependency cycle. Each edge starts where the one before it ends."""
+    """A named dependency cycle. Each edge starts where the one before it ends."""
 
     name: str
     edges: list[Edge]
@@ -69,11 +69,11 @@ _CLASSES: Final = (
     _Class("G-nonadjacent", (WW, WR, RW), apart=True),
     _Class("G2-item", (WW, WR, RW)),
 )
-"""These are the kinds of dependency cycles (G0, G1c and so on), each with the edge types that it
-may contain, the most severe first. Each kind includes the cycles of those before it."""
+"""The kinds of cycles with the edges that each may contain, the most severe first. Each kind
+includes the cycles of those before it."""
 
 _Moves = Mapping[int, Mapping[int, Edge]]
-"""This maps each node of the search graph to its edges, keyed by the node they lead to.
+"""The search graph: each node's edges, by the node that they lead to.
 
 Transaction n has two nodes: 2n + 1 if it was reached by an `rw` edge, and 2n otherwise. So a search
 can forbid two `rw` edges in a row.
@@ -209,8 +209,8 @@ def _cut(trail: list[int], node: int) -> list[int]:
 
 def _worst(edges: Sequence[Edge], steps: Iterator[int]) -> Iterator[Cycle]:
     known: dict[int, int] = {}
-    """This maps the first transaction of each cycle found so far to the ordering edges that the
-    cycle was allowed: 0 for none, 1 for process order, and 2 for real time too."""
+    """For the first transaction of each cycle found so far, the ordering edges that the cycle was
+    allowed: 0 for none, 1 for process order, and 2 for real time too."""
     kinds, tried = {edge.kind for edge in edges}, set[Any]()
     for class_ in _CLASSES:
         for level, (suffix, orders) in enumerate(_SUFFIXES.items()):

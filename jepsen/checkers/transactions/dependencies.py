@@ -23,40 +23,42 @@ PROCESS: Final = "process"
 REALTIME: Final = "realtime"
 """In a real-time edge, the first transaction completed before the second was invoked."""
 ONWARD: Final = "onward"
-"""This kind of edge is the second half of a read-write dependency that passes through a junction:
-an auxiliary graph node that is not a transaction. Readers have `rw` edges to the junction, and it
-has `onward` edges to the writers. So n readers and m writers need n + m edges instead of n * m."""
+"""The second half of a read-write dependency that passes through a junction: an auxiliary node that
+is not a transaction. Readers have `rw` edges to the junction, and it has `onward` edges to the
+writers. So n readers and m writers need n + m edges instead of n * m."""
 TXN: Final = "txn"
 
 
 class Edge(NamedTuple):
-    """This dependency says that transaction `before` must come before transaction `after`."""
+    """A dependency: transaction `before` must come before transaction `after`."""
 
     before: int
     after: int
     kind: str
     key: Any = None
     old: Any = None
-    """This is the version of a key that causes the dependency, by being read or overwritten. None
-    is the key's initial state."""
+    """The version of the key that causes the dependency, by being read or overwritten. None is the
+    key's initial state."""
     new: Any = None
-    """This is the version of the dependency's key that replaced the version `old`."""
+    """The version that replaced `old`."""
 
 
 Fields = tuple[int, int, str, Any, Any, Any]
-"""This is a dependency `Edge` as a plain tuple, which is three times as fast to create. A long
-history has millions of edges."""
+"""An `Edge` as a plain tuple, which is three times as fast to create. A long history has millions
+of edges."""
 Edges = Iterator[Fields]
 
 
 NONE: Final = -1
-"""This stands for no transaction, where a transaction's number is expected."""
+"""The number of no transaction."""
 
 
 class HistoryTransactions:
-    """This numbers a history's transactions in the order of their invocations, and records their
-    process order and real-time order. Those orders are complete once `read` has been iterated. The
-    transactions' values are not stored."""
+    """Numbers transactions by invocation, and records their process order and real-time order.
+
+    Those orders are complete once `read` has been iterated. The transactions' values are not
+    stored.
+    """
 
     def __init__(self, history: Iterable[Op], *, every: bool = False) -> None:
         """Prepare to read the transactions of a history.

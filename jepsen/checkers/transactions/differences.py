@@ -14,8 +14,10 @@ LETTERS_MAX: Final = 120
 
 
 class TransactionText(NamedTuple):
-    """This is the text of one micro-operation of a transaction, split in three for highlighting.
-    `marked` is the piece in which this read differs from another read of the same key."""
+    """The text of one micro-operation, split in three for highlighting.
+
+    `marked` is the piece in which this read differs from another read of the same key.
+    """
 
     before: str
     marked: str = ""

@@ -16,11 +16,11 @@ _OUTCOMES: Final = {OK: "committed", FAIL: "failed", INFO: "has an unknown outco
 
 
 class AnomalyFinding(NamedTuple):
-    """This is an anomaly of transactions that is not a cycle, such as an aborted read."""
+    """An anomaly of transactions that is not a cycle, such as an aborted read."""
 
     name: str
     text: str
-    """This describes the anomaly, calling the `transactions` T1, T2 and so on."""
+    """A description that calls the `transactions` T1, T2 and so on."""
     transactions: tuple[int, ...]
     key: Any = None
 

@@ -43,7 +43,7 @@ MODELS: Final = _DISTINCT | {
     "conflict-serializable": _DISTINCT["serializable"],
     "strong-serializable": _DISTINCT[STRICT],
 }
-"""This maps the name of each consistency model to the anomalies that it forbids."""
+"""The anomalies that each consistency model forbids."""
 
 
 def broken(anomalies: Collection[str]) -> list[str]:

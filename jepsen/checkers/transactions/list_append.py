@@ -104,8 +104,7 @@ def _contradictions(number: int, txn: Iterable[Sequence[Any]]) -> Iterator[Anoma
     """Compare the reads of a transaction with its own earlier reads and appends."""
     known: dict[Any, list[Any]] = {}
     own: dict[Any, list[Any]] = {}
-    """This maps a key to the values that a transaction has appended to its list without having read
-    that list before."""
+    """By key, the values that the transaction has appended without having read the list before."""
     seen: dict[Any, set[Any]] = {}
     for f, key, value in txn:
         if f != APPEND:
@@ -125,7 +124,7 @@ def _contradictions(number: int, txn: Iterable[Sequence[Any]]) -> Iterator[Anoma
 
 
 class List:
-    """This tracks the appends to one key, and their order.
+    """The appends to one key, and their order.
 
     All reads must return a prefix of that order, so only the longest read is kept.
     """
@@ -138,20 +137,18 @@ class List:
     def __init__(self, key: Any) -> None:
         self.key = key
         self.appended: dict[Any, int] = {}
-        """This maps each value to the transaction that appended it or may have, in completion
-        order."""
+        """The transaction that appended each value, or may have, in completion order."""
         self.failed: dict[Any, int] = {}
-        """This maps each value of a failed append to its transaction."""
+        """The transaction of each value whose append failed."""
         self.last = self.reader = NONE
-        """These are the last transaction that used the list, and the last one that read it."""
+        """The last transaction that used the list, and the last one that read it."""
         self.values: list[Any] = []
         self.forks: list[tuple[int, list[Any]]] = []
-        """These are the reads of a list that contradict its longest read, because they are not a
-        prefix of it. Each is (transaction number, values read)."""
+        """The reads that are not a prefix of the longest, as (transaction, values read)."""
         self._readers: list[list[int]] = [[]]
         """Item n lists the transactions that read exactly the first n values."""
         self._unseen: list[Any] = []
-        """These values were appended, or may have been, but no read returned them. If they are in
+        """Values that were appended, or may have been, but that no read returned. If they are in
         the list, they come after all values that were read."""
 
     def read(self, reader: int, values: list[Any]) -> None:

@@ -20,7 +20,7 @@ from jepsen.garbage_collection import gc_disabled
 from jepsen.histories.operation import FAIL, OK, Op
 
 _Reads = dict[frozenset[tuple[Any, Any]], int]
-"""This maps each combination of keys and values to the first transaction that read it."""
+"""The first transaction that read each combination of keys and values."""
 
 
 @gc_disabled()

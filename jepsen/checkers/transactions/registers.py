@@ -66,31 +66,31 @@ def judge(history: Iterable[Op], *, model: str = STRICT) -> Verdict:
 
 
 class Register:
-    """This collects the writes and reads of one key, and the known order of its values."""
+    """The writes and reads of one key, and the known order of its values."""
 
     __slots__ = ("key", "later", "newest", "observed", "readers", "unfit", "updater", "writer")
 
     def __init__(self, key: Any) -> None:
         self.key = key
         self.writer: dict[Any, int] = {}
-        """This maps each value to the transaction whose final write it was, unless that failed."""
+        """For each value, the transaction whose final write it was, unless that failed."""
         self.unfit: dict[Any, tuple[str, int]] = {}
-        """This has the values that no other transaction may read: those of aborted transactions,
-        and those that their own transaction overwrote. Each maps to the anomaly that such a read
-        would be (G1a or G1b), and to its writer."""
+        """Values that no other transaction may read: those of aborted transactions, and those that
+        their own transaction overwrote. Each maps to the anomaly that such a read would be (G1a or
+        G1b), and to its writer."""
         self.readers: dict[Any, list[int]] = {}
         self.updater: dict[Any, int] = {}
-        """This maps each value to the first transaction that read it and then wrote the key."""
+        """For each value, the first transaction that read it and then wrote the key."""
         self.later: dict[Any, set[Any]] = {}
-        """This maps each value to values that are known to have been written after it."""
+        """For each value, those that are known to have been written after it."""
         self.observed: dict[tuple[Any, Any], int] = {}
-        """This has pairs of values (old, new) whose order a read implies: a transaction read `new`,
-        although an earlier, completed transaction had already read or written `old`. Each pair maps
-        to the reading transaction."""
+        """Pairs (old, new) whose order a read implies: a transaction read `new`, although an
+        earlier, completed transaction had already read or written `old`. Each pair maps to the
+        reading transaction."""
         self.newest: dict[int | str | None, tuple[Any, ...]] = {}
-        """This has the register's newest values that completed transactions have read or written,
-        while `_Registers.follow` goes through the history. The key is a process if only process
-        order counts, and None if real-time order does."""
+        """The newest values that completed transactions have read or written, while
+        `_Registers.follow` goes through the history. The key is a process if only process order
+        counts, and None if real-time order does."""
 
     def write(self, number: int, value: Any, previous: Any, *, failed: bool) -> None:
         """Record that transaction `number` wrote `value` to this register. `previous` is the value
@@ -194,24 +194,23 @@ class Register:
 
 
 class _Use:
-    """This records how one transaction used one register."""
+    """How one transaction used one register."""
 
     __slots__ = ("is_read", "known", "olds", "read", "register", "wrote")
     register: Register
     is_read: bool
-    """This is true if the transaction read the register before any write to it."""
+    """Whether the transaction read the register before writing it."""
     read: Any
     wrote: Any
     known: Any
-    """This is the value that the transaction most recently read from the register or wrote to it.
-    `read` is the value of its first read, and `wrote` that of its last write."""
+    """The value that the transaction last read or wrote. `read` is the value of its first read, and
+    `wrote` that of its last write."""
     olds: tuple[Any, ...]
-    """These are the register's newest values that earlier, completed transactions had read or
-    written when this transaction began."""
+    """The newest values that completed transactions had read or written when this one began."""
 
 
 class _Registers:
-    """This holds all registers of a history, and the anomalies within single transactions."""
+    """All registers of a history, and the anomalies within single transactions."""
 
     def __init__(self, txns: HistoryTransactions, *, writes_follow_reads: bool) -> None:
         self.by_key: dict[Any, Register] = {}

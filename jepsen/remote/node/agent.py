@@ -21,7 +21,7 @@ from jepsen.remote.node.firewall import Firewall
 
 PART_BYTES: Final = 512 * 1024
 MORE_PATH: Final = ("~/.local/bin", "/usr/local/sbin", "/usr/sbin", "/sbin")
-"""These directories are added to the PATH, since a non-interactive SSH shell lacks them."""
+"""Added to the PATH, since a non-interactive SSH shell lacks them."""
 
 
 def packed(data: bytes) -> str:
@@ -52,8 +52,8 @@ class Agent:
         self._process: LocalProcess | None = None
         self._firewall: Firewall | None = None
         self._changing = threading.Lock()
-        """This lock is held to start the node or change the firewall. `close` never releases it, so
-        that no late call undoes the cleanup."""
+        """Held to start the node or change the firewall. `close` never releases it, so that no late
+        call undoes the cleanup."""
 
     def describe(self) -> dict[str, Any]:
         """Return the run's directory on this machine, and the address and port that SSH connected

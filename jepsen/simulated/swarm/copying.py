@@ -37,15 +37,13 @@ TARGET_SETTINGS: Final = {
 CLOCK_ERRORS_MS: Final = (0, 0, 86_400_000, -86_400_000)
 CALLS_MAX: Final = 400
 READ, TAKEN, GROUP = "read", "taken", "readers"
-"""These names are used in the tests of backups and mirrors. In the source cluster, the consumer
-group GROUP has read a part of the topic READ. TAKEN is a topic name that may already be in use in
-the target cluster."""
+"""In the source cluster, the consumer group GROUP has read a part of the topic READ. TAKEN is a
+topic name that may already be in use in the target cluster."""
 Work = Callable[[SimCommand], Awaitable[bool]]
 
 
 class Copying:
-    """This is the base class of the simulated tests of backups and mirrors. Both copy a source
-    cluster to a target cluster with a single broker."""
+    """The base of the tests of backups and mirrors, which copy a cluster to a single broker."""
 
     def __init__(self, context: SimulatedContext, random: Random, findings: Findings) -> None:
         self._context, self._random, self._findings = context, random, findings

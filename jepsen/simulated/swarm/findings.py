@@ -12,13 +12,11 @@ CHECKED: Final = "checks of the swarm"
 
 
 class Findings:
-    """This collects the anomalies that a simulated test finds beside those in its history, and
-    counts what it has checked."""
+    """The anomalies that a simulated test finds outside its history, and what it has checked."""
 
     def __init__(self) -> None:
         self.checked = Counter[str]()
-        """This counts the cases that each named check has examined, which shows whether it has
-        tested anything."""
+        """How many cases each check has examined, which shows whether it has tested anything."""
         self._found: dict[str, list[str]] = {}
 
     def add(self, name: str, detail: str) -> None:

@@ -44,7 +44,7 @@ DELAY_TOPIC_CONFIGS: Final = {
 KEYS: Final = 6
 TOO_LARGE_BYTES: Final = 12_000
 _FRAME: Final = b"\0\0\0\0\1"
-"""This prefix of Confluent's wire format says that a value has the schema with id 1."""
+"""The prefix of a value with schema id 1 in Confluent's wire format."""
 _BROKEN_RULE: Final = (ErrorCode.INVALID_RECORD, ErrorCode.MESSAGE_TOO_LARGE)
 _TIMED_OUT: Final = (
     ErrorCode.INVALID_TXN_STATE,

@@ -47,9 +47,9 @@ FLOOD_SETTINGS: Final = {
     "raft.max.inflight.bytes": "65536",
     "raft.max.append.bytes": "32768",
 }
-"""These broker settings apply in runs with the fault `flood`, which checks that the write-ahead log
-(WAL) stays bounded under heavy load. They scale the limits on in-flight data down to the
-simulation's small WAL segments, because all that data may end up in a single WAL write."""
+"""Broker settings for the fault `flood`, which checks that the write-ahead log (WAL) stays bounded
+under heavy load. They scale the limits on in-flight data down to the simulation's small WAL
+segments, because all that data may end up in a single WAL write."""
 RETURN_US: Final = 3 * US // 2
 """A broker needs this long to notice that a fault is over: it checks its disk, and dials its peers,
 once a second."""

@@ -40,9 +40,11 @@ _FINE, _FLAKY, _HOPELESS, _REJECTED = range(4)
 
 
 class DrawnQueue:
-    """This tests a share group that is used as a work queue. It has one partition, one consumer,
-    and an administrator who copies failed records from the dead-letter topic back into the original
-    topic."""
+    """Tests a share group that is used as a work queue.
+
+    It has one partition, one consumer, and an administrator who copies failed records from the
+    dead-letter topic back into the original topic.
+    """
 
     def __init__(
         self, context: SimulatedContext, dead_letter_topic: str, random: Random, findings: Findings
@@ -60,12 +62,12 @@ class DrawnQueue:
         ]
         self._strays = [Record(key=b"stray")] * random.randrange(2)
         self._accepted: set[int] = set()
-        """These identify the records that the test's share consumer has processed and accepted,
-        whether or not its acknowledgement reached the broker."""
+        """The records that the consumer has processed and accepted, whether or not its
+        acknowledgement reached the broker."""
         self._ended: set[int] = set()
         self._released_us: dict[int, int] = {}
-        """This maps the offset of each released record to the time of its release, to check the
-        retry backoff. Only releases that the broker has confirmed count."""
+        """When each offset was released, to check the retry backoff. Only releases that the broker
+        has confirmed count."""
 
     async def create(self) -> None:
         """Create a topic for a share group to consume and a dead-letter topic, configure the group,
