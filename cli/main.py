@@ -119,7 +119,7 @@ TASKS = {
     "Measure and test": ("bench", "jepsen"),
     "Set up this shell": ("profile", "completion"),
 }
-"""This groups the commands into the sections of `quorate --help`. Each command is in one."""
+"""The sections of `quorate --help`. Each command is in one."""
 COMPILED = {("broker", "start"), ("meta", "serve"), ("jepsen", "simulate")}
 """Only these commands use the modules that mypyc has compiled to native code. Other commands would
 gain nothing, and take longer to start."""

@@ -32,8 +32,8 @@ class Credentials:
     user: str = ""
     password: str = field(default="", repr=False)
     kept: Mapping[str, str] = field(default_factory=dict, repr=False, hash=False, kw_only=True)
-    """These are the values that the user's saved profile has for the QUORATE_META_* environment
-    variables, by name. A variable that is set in the environment takes precedence."""
+    """The profile's values for the QUORATE_META_* variables, by name. A variable that is set in the
+    environment takes precedence."""
 
     @classmethod
     def take(cls, given: dict[str, Any], kept: Mapping[str, str]) -> Credentials:

@@ -19,9 +19,8 @@ BACKUP_PASSPHRASE_VARIABLE: Final = "QUORATE_BACKUP_PASSPHRASE"
 
 # The clients and members of a key-value store read these.
 SECRET_VARIABLE: Final = "QUORATE_META_SECRET"
-"""This environment variable has the shared secret with which clients authenticate to a key-value
-store. There is no option for it, because every user of the machine can read a command's
-arguments."""
+"""The variable with the shared secret by which clients authenticate to a key-value store. There is
+no option for it, because every user of the machine can read a command's arguments."""
 PEER_SECRET_VARIABLE: Final = "QUORATE_META_PEER_SECRET"
 ALTERNATE_SECRET_VARIABLE: Final = "QUORATE_META_ALTERNATE_SECRET"
 ALTERNATE_PEER_SECRET_VARIABLE: Final = "QUORATE_META_ALTERNATE_PEER_SECRET"

@@ -24,8 +24,7 @@ _GROUPS_OF_UNSENT: Final = 1000
 
 
 class Latencies:
-    """This collects the latencies of a benchmark's records in two forms: a histogram of all of
-    them, and a time series by each record's scheduled send time."""
+    """A benchmark's latencies, as a histogram and as a time series by scheduled send time."""
 
     def __init__(self) -> None:
         self.histogram = LatencyHistogram()
@@ -52,9 +51,9 @@ class Pacer:
         self._zero_s = clock() + warmup / per_second
         self.acknowledgement, self.end_to_end = Latencies(), Latencies()
         self.send_delay = LatencyHistogram()
-        """This measures how long after their due time records were handed to the producer."""
+        """How long after their due time records were handed to the producer."""
         self.good = self.failed = self.unsent = self.reports = self.arrivals = 0
-        """These count the records that were acknowledged (`good`), failed, were never sent, got a
+        """Counts of the records that were acknowledged (`good`), failed, were never sent, got a
         delivery report (`reports`), and reached the consumer (`arrivals`).
 
         Only `reports` and `arrivals` include the records of the warm-up.

@@ -20,8 +20,7 @@ NINES_MAX: Final = 6
 POINTS_A_NINE: Final = 30
 
 Course = tuple[float, Sequence[float]]
-"""This is a time series from one repetition of the benchmark, as a pair: the length of a sampling
-interval in seconds, and one value for each interval."""
+"""One trial's time series: the length of an interval in seconds, and a value for each interval."""
 Axis = tuple[Callable[[float], float], list[tuple[float, str]]]
 """An axis is a function from values to positions, and the positions and labels of its grid
 lines."""

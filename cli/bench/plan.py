@@ -46,8 +46,8 @@ class BenchPlan:
     per_second: float | None
     """Latency is measured at this many records per second. None skips that measurement."""
     topic: str | None
-    """This is the topic that the user named for the benchmark. If it is None, each repetition of
-    the benchmark creates a temporary topic, and deletes it afterwards."""
+    """The topic that the user named. If None, each trial creates a temporary topic, and deletes it
+    afterwards."""
     writes: bool
     partitions: int
     replication_factor: int | None

@@ -23,14 +23,14 @@ SETTINGS: Final[dict[str, Any]] = {
     "batch.num.messages": 10_000,
 }
 BURST: Final = 500
-"""This many records are handed to the producer between two checks of the clock."""
+"""Records handed to the producer between two checks of the clock."""
 GREETING_S: Final = 20.0
 PATIENCE_S: Final = 60.0
 """A benchmark waits at most this long for a cluster that makes no progress."""
 LOOK_S: Final = 0.1
 
 Look = Callable[[int], object]
-"""This progress callback gets the number of finished records, and may abort the work by raising."""
+"""A progress callback, which gets the number of finished records and may abort by raising."""
 
 
 def unwatched(done: int) -> None:
@@ -38,7 +38,7 @@ def unwatched(done: int) -> None:
 
 
 class Deliveries:
-    """This delivery callback counts the records that succeeded and failed."""
+    """A delivery callback that counts the records that succeeded and failed."""
 
     def __init__(self) -> None:
         self.good = 0
@@ -55,19 +55,18 @@ class Deliveries:
 
 
 class Produced(NamedTuple):
-    """These are the measurements of producing at full speed, as `saturate` returns them."""
+    """The measurements of producing at full speed, as `saturate` returns them."""
 
     sent: int
     deliveries: Deliveries
     seconds: float
     client_cores: float
-    """This is the mean number of CPU cores that the whole client process used."""
+    """The mean number of CPU cores that the whole client process used."""
     sender_cores: float
-    """This is the share of a CPU core that the thread calling `produce` used."""
+    """The share of a core that the thread calling `produce` used."""
     queue_was_full: bool
     timeline: Timeline
-    """This time series has the number of records that were acknowledged in each interval of the
-    measurement."""
+    """The records acknowledged in each interval."""
 
 
 def flush(producer: Producer, limit_s: float, look: Callable[[], object]) -> None:

@@ -19,7 +19,7 @@ from partitions.records.header import MAGIC_AT, check_magic
 WAIT_MS: Final = 100
 RESPONSE_BYTES: Final = 16 * 2**20
 _VERSIONS: Final = range(4, 13)
-"""These versions of Fetch identify a topic by its name, and not by its id."""
+"""The versions of Fetch that identify a topic by name rather than by id."""
 
 Batches = list[tuple[BatchHeader, memoryview]]
 
@@ -39,7 +39,7 @@ def whole_batches(records: memoryview) -> Iterator[tuple[BatchHeader, memoryview
 
 
 class BenchReader:
-    """This fetches the partitions of one topic from given offsets on, in one thread per leader."""
+    """Fetches the partitions of one topic from given offsets on, in one thread per leader."""
 
     def __init__(
         self, client: Client, topic: str, offsets: Mapping[int, int], fetch_bytes: int

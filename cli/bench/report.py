@@ -32,8 +32,7 @@ Figures = dict[str, Any]
 
 @dataclass(slots=True)
 class Side:
-    """This is one of the clusters that a benchmark measures, with the results of each finished
-    repetition of the benchmark on it."""
+    """One of the clusters that a benchmark measures, with the results of its finished trials."""
 
     name: str
     rounds: list[Round] = field(default_factory=list)

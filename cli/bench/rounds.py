@@ -47,8 +47,8 @@ Without this limit, librdkafka's batches do not grow when a broker falls behind,
 handles a connection's requests one by one, never catches up.
 """
 SWITCH_S: Final = 0.0005
-"""This is Python's thread switch interval, in seconds, while latency is measured at a fixed rate.
-The default of 5 ms would inflate the measured latencies."""
+"""Python's thread switch interval while latency is measured at a fixed rate. The default of 5 ms
+would inflate the measured latencies."""
 _NUMBER: Final = struct.Struct(">q")
 _MARKER_BYTES: Final = 4
 """In the latency benchmark, each record's key is a random prefix of this many bytes, followed by
@@ -57,7 +57,7 @@ the record's sequence number. The prefix tells the benchmark's records from othe
 
 @dataclass(slots=True)
 class Consumed:
-    """These are the measurements of consuming at full speed."""
+    """The measurements of consuming at full speed."""
 
     records: int = 0
     batch_bytes: int = 0
@@ -67,7 +67,7 @@ class Consumed:
 
 @dataclass(slots=True)
 class Round:
-    """This holds the results of one trial. A measurement that the plan leaves out is None."""
+    """The results of one trial. A measurement that the plan leaves out is None."""
 
     topic: BenchTopic
     produced: Produced | None = None

@@ -15,8 +15,7 @@ INTERVALS_MAX: Final = 240
 
 
 class LatencyHistogram:
-    """This counts durations in logarithmic buckets. A percentile is never too low, nor over 1%
-    high."""
+    """Durations in logarithmic buckets. A percentile is never too low, nor over 1% high."""
 
     def __init__(self, parts: Iterable[LatencyHistogram] = ()) -> None:
         """Create a histogram that merges the histograms in `parts`, or an empty one."""
@@ -46,7 +45,7 @@ class LatencyHistogram:
 
 
 class Timeline:
-    """This keeps the sum and the maximum of values for each interval of time.
+    """The sum and the maximum of values for each interval of time.
 
     Whenever there would be more than `INTERVALS_MAX` intervals, their length doubles.
     """

@@ -24,7 +24,7 @@ REPLICAS: Final = 3
 
 
 class BenchTopic(NamedTuple):
-    """This is the benchmark's topic, with the partitions and replicas that the cluster reports."""
+    """The benchmark's topic, with the partitions and replicas that the cluster reports."""
 
     name: str
     partitions: int

@@ -73,8 +73,7 @@ if TYPE_CHECKING:
 
 RECORDS_PER_POLL = 1000
 FETCHING = {"fetch.queue.backoff.ms": 10}
-"""These consumer settings shorten librdkafka's pause when its fetch queue is full, which is a whole
-second by default."""
+"""Shortens librdkafka's pause when its fetch queue is full, which is a whole second by default."""
 _STARTS = {"earliest": "earliest", "beginning": "earliest", "latest": "latest", "end": "latest"}
 
 

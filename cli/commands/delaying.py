@@ -24,7 +24,7 @@ HEADERS = ("deliver-at", "deliver-after")
 
 
 class DelayOptions(NamedTuple):
-    """This is the parsed value of the option --delay or --at.
+    """The parsed value of --delay or --at.
 
     `header` is added to each record. It tells a delay topic (a topic that holds records until they
     are due) when to deliver the record.

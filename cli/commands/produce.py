@@ -62,8 +62,7 @@ _ACKS = ("acks", "request.required.acks")
 _RETRIES = ("retries", "message.send.max.retries")
 _IN_FLIGHT = ("max.in.flight.requests.per.connection", "max.in.flight")
 GUARANTEES = ("enable.idempotence", *_ACKS, *_RETRIES, *_IN_FLIGHT)
-"""These client settings decide whether each record is stored, and whether it is stored only
-once."""
+"""The client settings that decide whether each record is stored, and stored only once."""
 _SETTINGS_OF_OPTIONS = {
     "acks": _ACKS,
     "idempotent": ("enable.idempotence",),

@@ -1,4 +1,4 @@
-"""These commands move partitions between brokers.
+"""The commands that move partitions between brokers.
 
 They are `quorate topic reassign`, and `quorate broker decommission`, `replace`, `re-replicate` and
 `remove`.

@@ -32,7 +32,7 @@ from raftlog.disk.properties import FILE_NAME, Properties, Voter
 
 VOTER_FORM = "node@host:port:directory"
 SHOWN = ("data", "node_id", "directory_id", "voter")
-"""These columns are printed when `storage format` formats the directories of several workers."""
+"""The columns that `storage format` prints when it formats the directories of several workers."""
 
 
 @click.group()

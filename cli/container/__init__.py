@@ -1,4 +1,4 @@
-"""This package is the entry point of the container image.
+"""The entry point of the container image.
 
 `settings` combines the image's defaults, a file, Kafka's variables and quorate's. A broker with a
 formatted volume starts at once. One with an empty volume waits (`waiting`), and queries the others'

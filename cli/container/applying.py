@@ -87,8 +87,8 @@ def start_beside(here: Container) -> None:
 def apply_file(here: Container, file: Path, target: Target, wait_s: float) -> list[Difference]:
     """Create or update the topics and other resources that `file` declares, and return the changes.
 
-    Every failure is retried for up to `wait_s` seconds, because other brokers and the schema
-    registry may still be starting.
+    An invalid file fails at once. A failure to apply it is retried for up to `wait_s` seconds,
+    because other brokers and the schema registry may still be starting.
     """
     declared, deadline, told = read_declarations(file), time.monotonic() + wait_s, ""
     if (replicas := here.settings.integer(INTERNAL_FACTORS[0])) < 3:

@@ -1,5 +1,4 @@
-"""These pure functions decide when a container's empty data volume is formatted, and with which
-cluster id, directory id and voters.
+"""Pure decisions on when a container's empty volume is formatted, and with which ids and voters.
 
 A container with an empty volume generates a random directory id, keeps it in memory only, and
 waits. Bootstrapping a new cluster needs the directory ids of all voters of the metadata quorum, so
@@ -23,27 +22,24 @@ PAGE: Final = "docs/operate/containers.md"
 
 
 class Seat(NamedTuple):
-    """This is an initial voter as the settings describe it, with its admin port's response, if
-    any."""
+    """An initial voter as the settings describe it, with its admin port's response, if any."""
 
     node: int | None
-    """This is the voter's broker id. None accepts whichever broker is at the address."""
+    """None accepts whichever broker is at the address."""
     host: str
     port: int
-    """This is the port of the voter's peer listener."""
+    """Of the peer listener."""
     response: BrokerMembership | None = None
 
 
 class StartLater(NamedTuple):
-    """This result tells a container that it cannot format its empty data volume yet, for the given
-    reason, and should retry."""
+    """The decision that the empty volume cannot be formatted yet, so the container should retry."""
 
     reason: str
 
 
 class StartRefusal(NamedTuple):
-    """This decision means that the volume cannot be formatted until the operator changes
-    something."""
+    """The decision that the volume cannot be formatted until the operator changes something."""
 
     reason: str
 

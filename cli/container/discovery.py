@@ -28,8 +28,7 @@ PAUSE_S: Final = 1.0
 
 
 class Responses(NamedTuple):
-    """These are the containers' responses: `seats` for the initial voters, `others` for the
-    rest."""
+    """The containers' responses: `seats` for the initial voters, `others` for the rest."""
 
     seats: list[Seat]
     others: list[BrokerMembership]
@@ -42,7 +41,7 @@ class Responses(NamedTuple):
 
 
 class Discovery:
-    """This polls the admin ports of the containers that the settings name."""
+    """Polls the admin ports of the containers that the settings name."""
 
     def __init__(self, container: Container) -> None:
         """Derive the addresses to poll from the container's settings. Raises Failed or
@@ -55,8 +54,7 @@ class Discovery:
         bootstrap = [Seat(None, *split(each)) for each in settings.bootstrap]
         own = Seat(self._node, *settings.peer_advertised_listener[1:])
         self.seats = [Seat(*voter[:3]) for voter in settings.voters] or bootstrap or [own]
-        """These are the configured voters, or else the bootstrap addresses, or else this broker
-        alone."""
+        """The configured voters, or else the bootstrap addresses, or else this broker alone."""
         self._hosts = {*container.hosts, *[each.host for each in bootstrap]}
         self._hosts -= {seat.host for seat in self.seats}
 

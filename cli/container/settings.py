@@ -44,7 +44,7 @@ KAFKAS_VOLUMES: Final = {
     "/bitnami/kafka": "/bitnami/kafka/data",
     "/bitnami": "/bitnami/kafka/data",
 }
-"""This maps the mount points that Kafka's images use to the data directory in each."""
+"""The mount points of Kafka's images, and the data directory in each."""
 KAFKAS_FILES: Final = (
     "/mnt/shared/config/server.properties",
     "/bitnami/kafka/config/server.properties",
@@ -56,30 +56,28 @@ INTERNAL_FACTORS: Final = (
     "transaction.state.log.replication.factor",
     "share.coordinator.state.topic.replication.factor",
 )
-"""These settings default to 3, so groups and transactions need three brokers unless they are
+"""Settings that default to 3, so that groups and transactions need three brokers unless they are
 set."""
 
 
 class Container(NamedTuple):
-    """This is a container's whole configuration: the broker's settings, and the options of the
-    image's entry point, such as the expected cluster id and the first users."""
+    """A container's configuration: the broker's settings, and the options of the entry point."""
 
     settings: BrokerSettings
     config: Path | None
     environment: dict[str, str]
-    """These are the environment variables for `quorate broker start`. Together with the file
-    `config`, they give the broker exactly the values in `settings`."""
+    """The variables for `quorate broker start`. Together with the file `config`, they give the
+    broker exactly the values in `settings`."""
     warnings: list[str]
     cluster_id: str
-    """This is the id of the cluster that the broker must belong to, or empty if any will do."""
+    """The cluster that the broker must belong to, or empty if any will do."""
     users: Mapping[str, str]
-    """This maps the first users of a new cluster to their passwords."""
+    """The first users of a new cluster, with their passwords."""
     hosts: tuple[str, ...]
-    """These DNS names resolve to further brokers, which are polled to find the cluster."""
+    """DNS names of further brokers, which are polled to find the cluster."""
     bootstraps_if_empty: bool
     declarations: Path | None = None
-    """This file, named by QUORATE_APPLY, declares topics and other resources that are created at
-    each start of the container."""
+    """The file of QUORATE_APPLY, whose topics and other resources are created at each start."""
 
     @property
     def data(self) -> Path:

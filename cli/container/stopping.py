@@ -20,8 +20,8 @@ from partitions.replicas.redundancy import RiskCause
 from raftlog.disk.tickets import ticket_in
 
 PATH: Final = f"{stopping.PATH}?{stopping.IGNORE}"
-"""This admin port URL asks whether the broker can be stopped safely. It ignores partitions that
-have too few replicas to ever tolerate a stop, since waiting cannot help them."""
+"""Asks the admin port whether the broker can be stopped safely. It ignores partitions that have too
+few replicas to ever tolerate a stop, since waiting cannot help them."""
 SILENCES_MAX: Final = 3
 ALIVE_S: Final = 3.0
 """A running broker responds to `/livez` within this time. `/can-stop` may take much longer."""
@@ -29,7 +29,7 @@ Ask = Callable[[str], Awaitable[bytes]]
 
 
 class Verdict(msgspec.Struct):
-    """This is the part of the `/can-stop` response that tells whether the broker may stop now."""
+    """The part of the `/can-stop` response that tells whether the broker may stop now."""
 
     can_stop: bool
     risks: list[dict[str, Any]] = []

@@ -34,8 +34,7 @@ REPEAT_S: Final = 60.0
 
 
 class WaitingContainer:
-    """This runs instead of the broker while the container's data volume is unformatted, and looks
-    for a cluster to join.
+    """Looks for a cluster to join, in the broker's stead, while the data volume is unformatted.
 
     Meanwhile it serves the admin port, where liveness probes succeed and readiness probes fail.
     """

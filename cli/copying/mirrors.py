@@ -40,7 +40,6 @@ class Pair:
 
     @property
     def wanted(self) -> TopicSelection:
-        """Return the selection of topics that `--topic` and `--exclude` make."""
         return TopicSelection(self.topics, self.excluded)
 
     @contextmanager

@@ -65,8 +65,11 @@ class BackupLocation(NamedTuple):
 
 
 def open_objects(location: BackupLocation, *, creates: bool = False) -> ThreadedObjects:
-    """Open the object store, without sending a request. With `creates`, a missing folder is made
-    if its parent exists. Raises Invalid and PreconditionFailed."""
+    """Open the object store, without sending a request.
+
+    With `creates`, a missing folder is made if its parent exists. Raises Invalid and
+    PreconditionFailed.
+    """
     url = location.parsed()
     try:
         if url.scheme != "file":
@@ -126,8 +129,7 @@ class ThreadedObjects:
         return await _in_thread(lambda _: self._backend.folders(folder))
 
     async def is_versioned(self, key: str) -> bool | None:
-        """Return whether deleting this object would leave a noncurrent version, or None if that is
-        not known."""
+        """Return whether deleting the object would leave a noncurrent version; None if unknown."""
         try:
             return await _in_thread(lambda _: self._backend.is_versioned(key))
         except ObjectStoreError:
@@ -139,8 +141,10 @@ class ThreadedObjects:
 
 
 async def _in_thread(call: Callable[[Callable[[], None]], T]) -> T:
-    """Run `call` in a thread, and fail after SILENCE_S without progress. `call` gets a function
-    with which it reports progress."""
+    """Run `call` in a thread, and fail after SILENCE_S without progress.
+
+    `call` gets a function with which it reports progress.
+    """
     token, renewed_s = trio.lowlevel.current_trio_token(), time.monotonic()
 
     def renew() -> None:

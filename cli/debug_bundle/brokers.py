@@ -22,17 +22,17 @@ TOPICS_MAX = 2_000
 
 
 class Answers(NamedTuple):
-    """This holds the documents collected from one broker, by their file names in the archive."""
+    """The documents collected from one broker, by their file names in the archive."""
 
     name: str
-    """This names the broker's directory in the archive."""
+    """The broker's directory in the archive."""
     documents: dict[str, Any]
     missing: dict[str, str]
-    """This maps the file name of each document that could not be collected to the reason."""
+    """Why a document could not be collected, by its file name."""
 
 
 class QueriedBroker(NamedTuple):
-    """This is a broker to query. Its node id is None for an address that no broker advertises."""
+    """A broker to query. `node` is None for an address that no broker advertises."""
 
     address: Address
     node: int | None

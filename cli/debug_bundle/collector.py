@@ -33,7 +33,7 @@ number."""
 
 @dataclass(frozen=True, slots=True)
 class BundleRequest:
-    """These are the options of `quorate debug bundle` that select what to collect."""
+    """The options of `quorate debug bundle` that select what to collect."""
 
     target: Target
     admin: tuple[Address, ...] = ()

@@ -23,12 +23,12 @@ _UNSAFE = re.compile(r"[^A-Za-z0-9._-]")
 
 
 class BundleFile(NamedTuple):
-    """This is one file of the debug bundle's archive, held in memory."""
+    """One file of the archive, held in memory."""
 
     name: str
     data: bytes
     of_bytes: int
-    """This is the file's original size in bytes, before truncation."""
+    """The size before truncation."""
 
     def row(self) -> dict[str, Any]:
         """Return the file's entry in the manifest."""
@@ -36,7 +36,7 @@ class BundleFile(NamedTuple):
 
 
 class BundleContents:
-    """This collects a debug bundle's files in memory, with a list of what is missing and why."""
+    """A debug bundle's files in memory, with a list of what is missing and why."""
 
     def __init__(self, limit_bytes: int) -> None:
         """`limit_bytes` bounds the size of all files together, before compression."""

@@ -33,8 +33,8 @@ DAMAGE_S = 10.0
 """Checking one data directory for damage stops after this time."""
 DAMAGE_LINES_MAX = 1_000
 IDENTITY = (FILE_NAME, ACQUAINTANCES)
-"""These files of a data directory hold the broker's ids and its known peers. They contain no
-secrets, so the debug bundle includes them unchanged."""
+"""The files of a data directory with the broker's ids and its known peers. They contain no secrets,
+so the debug bundle includes them unchanged."""
 IDENTITY_BYTES_MAX = 1 << 20
 
 

@@ -23,10 +23,10 @@ BESIDE = ("broker.toml", "broker.log")
 
 @dataclass(frozen=True, slots=True)
 class LocalBroker:
-    """These are the paths and addresses of one broker on this machine. None means unknown."""
+    """The paths and addresses of one broker on this machine; None where unknown."""
 
     name: str
-    """This names the broker's directory in the archive."""
+    """The broker's directory in the archive."""
     data: Path | None = None
     config: Path | None = None
     log: Path | None = None

@@ -19,7 +19,7 @@ ASKED_AT_ONCE_MAX = 16
 
 
 class Page(NamedTuple):
-    """This is one page of an admin port. `why` is the reason if it could not be read.
+    """One page of an admin port, or `why` it could not be read.
 
     `text` has the HTTP status line, an empty line and the body, with secrets redacted.
     """

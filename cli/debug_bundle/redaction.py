@@ -17,8 +17,7 @@ _WORDS = "pass|pwd|secret|token|credential|jaas"
 passwd and passphrase, and also some harmless names."""
 _SECRET = re.compile(rf"{_WORDS}|key", re.IGNORECASE)
 _USER = re.compile(r"://[^\s\"']{1,200}@")
-"""This matches a URL's credentials up to the last `@`, as a password may contain `/`, `,` or
-`@`."""
+"""A URL's credentials up to the last `@`, as a password may contain `/`, `,` or `@`."""
 _QUERY = re.compile(r"(://[^\s\"'?]{1,300}\?)[^\s\"']+")
 """A URL's query is redacted because it may contain a signature."""
 _PEM = re.compile(r"(-----BEGIN [A-Z ]{0,40}PRIVATE KEY-----)[^-]*")
@@ -29,7 +28,7 @@ _SPOKEN = re.compile(
     r"|b?\"(?:[^\"\\\n]|\\.)*\"?|b?'(?:[^'\\\n]|\\.)*'?|\S+)",
     re.IGNORECASE,
 )
-"""This matches `name=secret` in logs, where `key` alone is too common a word to count.
+"""`name=secret` in logs, where `key` alone is too common a word to count.
 
 An unquoted value ends at the next space, since a comma or a bracket may belong to the secret.
 """

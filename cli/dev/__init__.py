@@ -1,4 +1,4 @@
-"""This process manager runs a whole cluster on one machine, for the command `quorate dev`.
+"""The process manager of `quorate dev`, which runs a whole cluster on one machine.
 
 It automates what an operator does by hand on several machines:
 

@@ -11,7 +11,7 @@ from cli.supervision.processes import GRACE_S, start_command
 
 @dataclass(frozen=True, slots=True)
 class DevOptions:
-    """These are the options of `quorate dev` that its supervisor needs."""
+    """The options of `quorate dev` that its supervisor needs."""
 
     restart: bool = True
     ready_file: Path | None = None

@@ -32,12 +32,12 @@ CONSUMER_HEARTBEAT_MS = 500
 ONE_NODE_WAL_SEGMENT_BYTES = 16 * 1024 * 1024
 PLAN_FILE = "dev.json"
 FORMAT = 2
-"""This is the plan file's version. Format 1 did not record which directories were formatted."""
+"""The plan file's version. Format 1 did not record which directories were formatted."""
 
 
 @dataclass(frozen=True, slots=True)
 class BrokerPlan:
-    """This describes one broker of `quorate dev`. `directory` is its directory id of 16 bytes."""
+    """One broker of `quorate dev`. `directory` is its directory id of 16 bytes."""
 
     id: int
     directory: bytes
@@ -46,11 +46,10 @@ class BrokerPlan:
     admin: Address
     root: Path
     formatted: bool = False
-    """This is true once the broker's data directory has been formatted. If the directory is missing
-    later, it counts as lost, and is not formatted again."""
+    """Once this is set, a missing data directory counts as lost, and is not formatted again."""
     store: Address | None = None
-    """This is the address at which the broker serves the key-value store, or None if it does not.
-    It is chosen at each start of `quorate dev`, and is not saved to disk."""
+    """Where the broker serves the key-value store, if it does. Chosen at each start, and not
+    saved."""
 
     @property
     def data(self) -> Path:
@@ -70,7 +69,7 @@ class BrokerPlan:
 
 @dataclass(frozen=True, slots=True)
 class DevPlan:
-    """This describes a whole cluster of `quorate dev`: its id and its brokers."""
+    """A whole cluster of `quorate dev`: its id and its brokers."""
 
     cluster_id: str
     brokers: tuple[BrokerPlan, ...]

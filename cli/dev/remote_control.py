@@ -16,7 +16,7 @@ LIMIT_S: Final = 10.0
 
 
 class RemoteControl:
-    """This lets the console stop and start the brokers of its parent process, `quorate dev`."""
+    """Lets the console stop and start the brokers of its parent process, `quorate dev`."""
 
     def __init__(self, descriptor: int) -> None:
         self._socket = socket.socket(fileno=descriptor)

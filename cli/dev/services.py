@@ -32,8 +32,8 @@ _UNSET: Final = (
     BOOTSTRAP_VARIABLE,
     registries.VARIABLE,
 )
-"""These environment variables are cleared for the console and the schema registry of a dev cluster,
-because the user's values may point to another cluster."""
+"""Variables that are cleared for the console and the schema registry, because the user's values may
+point to another cluster."""
 
 
 @dataclass
@@ -44,19 +44,19 @@ class Service:
     """
 
     name: str
-    """This is the service's name, such as `console`. It names the service's log file, and the key
-    of its URL in the JSON of `--ready-file`."""
+    """For example `console`. It names the log file, and the key of the URL in the JSON of
+    `--ready-file`."""
     port: int
-    """This is the TCP port to listen on. A free port is picked instead if this is 0, or if the port
-    is taken and the user did not choose it explicitly."""
+    """A free port is picked instead if this is 0, or if it is taken and the user did not choose
+    it."""
     words: Sequence[str]
-    """These are the command's arguments after `quorate`."""
+    """The command's arguments after `quorate`."""
     descriptors: Sequence[int] = ()
     """The process inherits these file descriptors besides its listening socket."""
     scheme: str = "http"
     option: str = ""
-    """This is the command-line option with which the user chose the port, or empty if it is a
-    default. If it is set, a port that is in use is an error."""
+    """The option with which the user chose the port, or empty for a default. If it is set, a port
+    that is in use is an error."""
     listener: socket.socket = field(init=False)
     taken_port: int | None = field(init=False, default=None)
     """If the wanted port was taken and another one is used, this is the wanted port."""

@@ -41,7 +41,7 @@ VERSIONS = {ApiKey.METADATA: 4}
 
 
 class Supervisor:
-    """This starts, restarts and stops the processes of one dev cluster. Call `run` only once."""
+    """Starts, restarts and stops the processes of one dev cluster. Call `run` only once."""
 
     def __init__(
         self,
@@ -64,10 +64,9 @@ class Supervisor:
         self._commands = commands
         self._running: dict[int, trio.CancelScope] = {}
         self._wanted: dict[int, trio.Event] = {}
-        """This maps each broker's id to an event that is set to start the broker again after it has
-        been stopped."""
+        """By broker id, the event that starts a stopped broker again."""
         self._paused: set[int | None] = set()
-        """These are the pids of the brokers that were paused with SIGSTOP."""
+        """The pids of the brokers that were paused with SIGSTOP."""
         self._plan = plan
         self._options = options
         self._tell = say
@@ -76,7 +75,7 @@ class Supervisor:
         self._kept: dict[int, KeptProcess] = {}
         self._down = dict(refused or {})
         self._kind = PreconditionFailed if self._down else Failed
-        """This exception type is raised if the cluster fails to start."""
+        """What is raised if the cluster fails to start."""
         self._serving = False
         self._failure: Failed | None = None
         self._scope = trio.CancelScope()

@@ -11,8 +11,8 @@ import click
 Command = TypeVar("Command", bound=Callable[..., Any])
 
 _TYPESET_OPTION = re.compile("[\u2010-\u2015\u2212]+-?[A-Za-z][A-Za-z.-]*(=.*)?")
-"""This matches an option such as `--partitions` whose dashes Word or a wiki has made typographic.
-It would otherwise be taken for a name, and its value for another name."""
+"""An option such as `--partitions` whose dashes Word or a wiki has made typographic. It would
+otherwise be taken for a name, and its value for another name."""
 
 
 class _Names(click.Argument):

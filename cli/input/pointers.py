@@ -46,7 +46,7 @@ COMMANDS: Final = {
     "redpanda": "quorate broker --help",
     "generate": "quorate monitoring --help",
 }
-"""This maps other tools' commands to our equivalent command lines."""
+"""Our equivalents of other tools' commands."""
 _CREDENTIALS: Final = "--client-config FILE, or a profile (`quorate profile create --help`)"
 OPTIONS: Final = {
     ("", "--brokers"): "--bootstrap",
@@ -78,9 +78,8 @@ OPTIONS: Final = {
     ("group reset-offsets", "--to"): "--to-earliest, --to-latest or --to-datetime",
     ("group reset-offsets", "--topics"): "--topic",
 }
-"""This maps (our command, an option of another tool such as rpk) to what the error message
-suggests typing instead. An entry whose command is "" applies to every command that has the
-suggested option."""
+"""What an error suggests instead of an option of another tool such as rpk, by (our command, that
+option). An entry whose command is "" applies to every command that has the suggested option."""
 
 
 def for_command(words: Sequence[str]) -> str | None:

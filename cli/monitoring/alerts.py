@@ -13,7 +13,7 @@ CRITICAL, WARNING = "critical", "warning"
 
 
 class Alert(NamedTuple):
-    """This is one alerting rule for Prometheus."""
+    """One alerting rule for Prometheus."""
 
     name: str
     severity: str
@@ -22,10 +22,10 @@ class Alert(NamedTuple):
     """The query has to hold for this long before the alert fires."""
     summary: str
     section: str
-    """This is the anchor of the alert's section in the troubleshooting page."""
+    """The anchor of the alert's section in the troubleshooting page."""
     for_one_job: str = ""
-    """This additional PromQL condition also fires the alert, but only in rules that are generated
-    for one named Prometheus job.
+    """A further PromQL condition that fires the alert, but only in rules for one named Prometheus
+    job.
 
     It uses generic metrics such as `up`, which would otherwise also match jobs that are not
     quorate.

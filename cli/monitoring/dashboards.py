@@ -19,9 +19,9 @@ class Panel(NamedTuple):
 
     title: str
     unit: str
-    """This is Grafana's identifier for the unit, such as `Bps`."""
+    """Grafana's identifier, such as `Bps`."""
     queries: Mapping[str, str]
-    """This maps each legend to its PromQL query."""
+    """PromQL queries by legend."""
     is_figure: bool = False
     is_bad_above_zero: bool = False
     bad_below: int | None = None
@@ -32,11 +32,9 @@ class Dashboard(NamedTuple):
 
     title: str
     marker: str
-    """This names a metric. The dashboard's `job` drop-down lists the Prometheus jobs that export
-    it."""
+    """A metric: the drop-down `job` lists the Prometheus jobs that export it."""
     filters: Mapping[str, str]
-    """This defines the dashboard's drop-down filters other than `job`. It maps each label to the
-    metric from which Grafana gets that label's values."""
+    """The other drop-downs: for each label, the metric from which Grafana gets its values."""
     rows: Mapping[str, tuple[Panel, ...]]
 
 
@@ -74,8 +72,8 @@ def _top(query: str) -> str:
 
 _ACTIVE: Final = "max(quorate_brokers_active{})"
 _UP: Final = f"(count(quorate_brokers_active{{}}) < {_ACTIVE} or {_ACTIVE} or vector(0))"
-"""This PromQL query counts the brokers that are up, as the lower of two numbers: the unfenced
-brokers, and the brokers that Prometheus can scrape.
+"""The number of brokers that are up: the unfenced ones or those that Prometheus can scrape,
+whichever is lower.
 
 The first alone would be wrong during an outage, because without a controller no broker gets fenced.
 """

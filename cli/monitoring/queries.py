@@ -1,4 +1,4 @@
-"""These helpers are shared by the PromQL queries of alerts and dashboards.
+"""What the PromQL queries of alerts and dashboards share.
 
 Every metric in a query must be written with braces, as in `up{}`, so that the function `of_job` can
 insert a `job="..."` matcher.
@@ -13,7 +13,7 @@ BROKER: Final = "instance, broker"
 """Queries group by these two Prometheus labels to get one series per broker. `instance` alone is
 not enough, because several brokers on one machine can share a metrics port."""
 OUTAGES: Final = "writes_refused|no_group_coordinator|shared_address"
-"""These causes of `quorate_health_warnings` mean that clients' requests fail."""
+"""The causes of `quorate_health_warnings` that mean that clients' requests fail."""
 
 
 def of_job(query: str, job: str) -> str:

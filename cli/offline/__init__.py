@@ -1,4 +1,4 @@
-"""These commands work on the data directory of a broker that is stopped.
+"""Commands that work on the data directory of a stopped broker.
 
 - `dump` shows the content of a directory's files, and never changes them.
 - `recovery` forces an unclean recovery after the permanent loss of a majority

@@ -45,7 +45,7 @@ from raftlog.types import METADATA_GROUP, ReplicaId
 
 @dataclass(frozen=True, slots=True)
 class GroupSelection:
-    """These are the Raft groups that the operator selected for recovery, and the risks accepted."""
+    """The Raft groups that the operator selected for recovery, and the risks accepted."""
 
     metadata: bool
     partitions: tuple[str, ...]
@@ -115,15 +115,14 @@ def _is_spared(each: ReplicaComparison, me: ReplicaId) -> bool:
 
 
 class RecoverySession(NamedTuple):
-    """This is one run of `quorate cluster recover` on a data directory that the caller has
-    locked."""
+    """One run of `quorate cluster recover` on a data directory that the caller has locked."""
 
     data: Path
     part_bytes: int
     wall_ms: int
     output: str
     settings: Mapping[str, str] = {}
-    """These are the settings from the broker's configuration file."""
+    """From the broker's configuration file."""
 
     def recover(self, choice: GroupSelection, reports: Sequence[Path], digits: bytes) -> None:
         """Run `quorate cluster recover`: list the directory's replicas, and show how the selected

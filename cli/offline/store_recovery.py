@@ -26,7 +26,7 @@ from raftlog.types import METADATA_GROUP
 
 
 class StoreRecoveryOptions(NamedTuple):
-    """These are the options of `quorate meta recover`. `reports` are the files of `--compare`."""
+    """The options of `quorate meta recover`. `reports` are the files of `--compare`."""
 
     reports: Sequence[Path]
     accept_worse: bool

@@ -29,12 +29,12 @@ READ_BYTES_MAX: Final = 2 * 1024 * 1024
 """A key or value above this size is searched only as it is stored, without decoding."""
 _MEMORY_BYTES: Final = 1024 * 1024
 _LATIN1: Final = 2
-"""This is Latin-1 in RE2's enum of encodings, which its type stubs lack."""
+"""Latin-1 in RE2's enum of encodings, which its type stubs lack."""
 _PUNCTUATION: Final = re.compile(r"([{}\[\]:,])")
 _JSON_STARTS: Final = (b"{", b"[", b'"')
 _RECORD_HEAD: Final = re.compile(rb"(?:[\x80-\xff]{0,9}[\x00-\x7f]){4}")
-"""This matches the start of an encoded record: its attributes, and the varints of its timestamp,
-its offset and its key's length."""
+"""The start of an encoded record: its attributes, and the varints of its timestamp, its offset and
+its key's length."""
 _MISSING: Final = object()
 
 Test = Callable[[bytes], object]

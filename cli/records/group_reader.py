@@ -55,9 +55,9 @@ class GroupReader:
         self._at_end: set[TopicAndPartition] = set()
         self._yielded: dict[TopicAndPartition, int] = {}
         self._printed: dict[TopicAndPartition, int] = {}
-        """This has the offset after the last printed record of each partition."""
+        """The offset after the last printed record of each partition."""
         self._sent: dict[TopicAndPartition, int] = {}
-        """These offsets were sent in the last asynchronous commit, whose result is unknown."""
+        """The offsets of the last asynchronous commit, whose result is unknown."""
         self._committed: dict[TopicAndPartition, int] = {}
         self._when = time.monotonic()
 

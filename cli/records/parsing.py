@@ -20,8 +20,8 @@ _KNOWN = frozenset(("key", "value", "headers", "timestamp_ms", "partition"))
 _OF_KCAT = {"payload": "value", "ts": "timestamp_ms"}
 _OF_SCHEMAS = ("key_schema", "value_schema")
 _ACCEPTED = frozenset((*_KNOWN, *_OF_KCAT, "topic", "offset", "tstype", "broker", *_OF_SCHEMAS))
-"""These JSON fields are accepted. They include those that `quorate consume --output json` and
-`kcat -J` print and that are ignored here."""
+"""The accepted JSON fields, including ignored ones that `quorate consume --output json` and `kcat
+-J` print."""
 _BETWEEN = re.compile(r"[\s{:,]*")
 _DECODER = json.JSONDecoder()
 _INDENTED = (
@@ -31,8 +31,8 @@ _INDENTED = (
 
 Headers = list[tuple[str, bytes | None]]
 Schemas = Mapping[str, Callable[[bytes], bytes]]
-"""This maps "key" and "value" to functions that encode JSON with a schema. They raise ValueError
-with a message for the user."""
+"""For "key" and "value", functions that encode JSON with a schema. They raise ValueError with a
+message for the user."""
 _NO_SCHEMAS: Schemas = MappingProxyType({})
 
 
@@ -51,11 +51,11 @@ class TextOptions(NamedTuple):
     """The options that say how a line of text becomes a record's key and value."""
 
     separator: bytes | None = None
-    """This separates the key from the value. A line without it is all value."""
+    """Between key and value. A line without it is all value."""
     key_encoding: str = "text"
     value_encoding: str = "text"
     null: bytes | None = None
-    """This text stands for a null key or value."""
+    """The text that stands for a null key or value."""
     key: bytes | None = None
     """A line without a key of its own gets this key."""
 

@@ -1,4 +1,4 @@
-"""This package runs brokers as local processes, for `quorate dev` and for a machine's workers.
+"""Runs brokers as local processes, for `quorate dev` and for a machine's workers.
 
 `processes` starts them. `kept_process` restarts a process that exits, within the limits of
 `restarts`, and stops it at the end. No broker outlives its supervisor: each stops when its standard

@@ -17,18 +17,18 @@ from raftlog import system
 
 POLL_S = 0.05
 FINAL = (ExitCode.USAGE, ExitCode.PRECONDITION)
-"""These exit codes mean invalid settings or a bad data directory, where a restart does not help."""
+"""The exit codes for invalid settings or a bad data directory, where a restart does not help."""
 
 
 class GivenUp(NamedTuple):
-    """This is why a process is no longer restarted, with its exit code or negated signal number."""
+    """Why a process is no longer restarted, with its exit code or negated signal number."""
 
     reason: str
     status: int
 
 
 class KeptProcess:
-    """This keeps one process running, by restarting it when it exits. Call `run` only once."""
+    """Keeps one process running, by restarting it when it exits. Call `run` only once."""
 
     def __init__(
         self,

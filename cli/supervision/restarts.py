@@ -19,14 +19,13 @@ DELAY_MAX_S = 10.0
 
 @dataclass(slots=True)
 class RestartPolicy:
-    """This counts one broker's restarts and decides on the next. It reads no clock itself."""
+    """Counts one broker's restarts and decides on the next. It reads no clock itself."""
 
     failed_starts_max: int = FAILED_STARTS_MAX
     restarts: int = 0
     failed_starts: int = 0
     reason: str = ""
-    """This explains why the broker is no longer restarted. It is empty until the method `died`
-    decides to give up."""
+    """Why the broker is no longer restarted; empty until `died` gives up."""
 
     def died(self, uptime_s: float, *, killed: bool) -> float | None:
         """Count an exit, and return the seconds to wait before the restart, or None to give up.

@@ -18,8 +18,7 @@ _moving: Final = threading.Lock()
 
 
 class TerminalLoan:
-    """This makes a background child process the terminal's foreground job when it tries to use the
-    terminal, for example to prompt for a password.
+    """Lends the terminal to a background child that tries to use it, as for a password prompt.
 
     The child must be the leader of its own process group.
     """

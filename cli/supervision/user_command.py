@@ -45,7 +45,7 @@ def _new_marker() -> int:
 
 
 class ProcessMarkers:
-    """This makes sure that users' commands are killed even if this process is killed.
+    """Makes sure that users' commands are killed even if this process is killed.
 
     It gives each command a marker (a unique number that the command's processes inherit), and runs
     one helper process, the reaper, that kills the marked processes when this process exits. Several
@@ -119,8 +119,9 @@ def on_ending_signals(callback: Callable[[int], None]) -> Iterator[None]:
 
 
 class UserCommand:
-    """This runs a user's command that is protected by an expiring lock, such as a lease in the
-    key-value store. It stops the command on request, or before the lock expires.
+    """Runs a user's command under an expiring lock, such as a lease in the key-value store.
+
+    It stops the command on request, or before the lock expires.
 
     One thread must keep calling `is_over` or `wait`, which send the signals. If the command exits
     by itself, any processes that it leaves running are left alone, since its job may be to start a

@@ -32,8 +32,7 @@ LABEL = "broker"
 
 
 class MachineEndpoints:
-    """This serves one admin port for all the broker processes on this machine, by combining the
-    responses of their own admin ports."""
+    """One admin port for all workers of this machine, which combines their own ports' responses."""
 
     def __init__(self, workers: Sequence[BrokerWorker]) -> None:
         self._workers = workers

@@ -39,8 +39,7 @@ class NotificationSocket:
 
 
 class WorkerWatchdog:
-    """This detects a hung broker process, by counting the supervisor's periodic checks since the
-    broker's last watchdog ping.
+    """Detects a hung broker, by counting the supervisor's checks since its last watchdog ping.
 
     It counts checks instead of seconds, so that no broker counts as hung after the whole machine
     was suspended.

@@ -38,8 +38,10 @@ _VARIABLES = ("NOTIFY_SOCKET", "WATCHDOG_USEC", "WATCHDOG_PID")
 
 
 class WorkerSupervisor:
-    """This starts, restarts and stops the broker processes that `broker.workers` runs on one
-    machine. Call `run` only once."""
+    """Starts, restarts and stops the brokers that `broker.workers` runs on one machine.
+
+    Call `run` only once.
+    """
 
     def __init__(
         self,

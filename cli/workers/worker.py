@@ -18,8 +18,7 @@ from raftlog.errors import Misconfigured
 
 
 class BrokerWorker:
-    """This holds the node id, the command line and the process state of one of several brokers on
-    this machine."""
+    """The node id, command line and process state of one of this machine's brokers."""
 
     def __init__(self, settings: Mapping[str, str], options: Sequence[str]) -> None:
         """Build the `quorate broker start` command line for one of this machine's brokers.
@@ -37,8 +36,7 @@ class BrokerWorker:
         self.starts = 0
         self.serves = False
         self.given_up = ""
-        """This is why the supervisor has stopped restarting this broker's process. It is empty
-        until then."""
+        """Why the supervisor has stopped restarting the process; empty until then."""
         self.last_status = 0
         self.watchdog = WorkerWatchdog()
 

@@ -1,4 +1,4 @@
-"""These decorators add the options that the commands of `quorate backup` share."""
+"""The options that the commands of `quorate backup` share."""
 
 from __future__ import annotations
 

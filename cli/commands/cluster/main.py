@@ -1,4 +1,4 @@
-"""This module defines `quorate cluster`, with its commands for health, voters and upgrades."""
+"""`quorate cluster`, with its commands for health, voters and upgrades."""
 
 from __future__ import annotations
 

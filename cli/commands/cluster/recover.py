@@ -31,8 +31,7 @@ Add --force-unclean-recovery to apply it. docs/operate/recovery.md is the runboo
 
 @dataclass(frozen=True, slots=True)
 class DataDirectory:
-    """This is a stopped broker's data directory, with the settings that offline commands need to
-    open it.
+    """A stopped broker's data directory, with the settings that offline commands need to open it.
 
     `data` is its path, and `part_bytes` the size of a write-ahead log segment. `settings` has the
     broker's settings, and is empty unless --config was given. `other_workers` has the further

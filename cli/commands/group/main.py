@@ -1,4 +1,4 @@
-"""This module defines `quorate group`, with its commands that list, describe and delete groups."""
+"""`quorate group`, with its commands that list, describe and delete groups."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This hidden command runs the brokers for the pytest fixture `kafka`."""
+"""The hidden command that runs the brokers for the pytest fixture `kafka`."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""These options choose where a Jepsen run's nodes are: on this machine, or on others over SSH."""
+"""Options that choose where a Jepsen run's nodes are: on this machine, or on others over SSH."""
 
 from __future__ import annotations
 

@@ -32,7 +32,7 @@ AVAILABILITY: Final = {
 
 
 class Suite(click.Group):
-    """This command group exits with Jepsen's codes.
+    """A command group with Jepsen's exit codes.
 
     They are 0 for valid, 1 for invalid, 2 for unknown, 254 for bad arguments, and 255 for a crash.
     """

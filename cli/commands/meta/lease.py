@@ -21,8 +21,7 @@ KEEP_ALIVES = 3
 
 
 LEASE = click.IntRange(1, 2**63 - 1)
-"""This parameter type parses a lease id. JSON output has ids as strings, because many programs
-round such large numbers."""
+"""A lease id. JSON output has ids as strings, because many programs round such large numbers."""
 
 
 @click.group()

@@ -1,4 +1,4 @@
-"""This module defines `quorate queue`, with its commands that create, fill and list queues."""
+"""`quorate queue`, with its commands that create, fill and list queues."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""These options of `queue create` and `queue alter` become settings of the queue's share group."""
+"""The options of `queue create` and `queue alter` that become settings of the share group."""
 
 from __future__ import annotations
 

@@ -62,7 +62,7 @@ class QueueWorker:
         self._short_s = self._noted_s = -QUIET_S
         self._failure: Failed | None = None
         self.finished: Counter[int] = Counter()
-        """This counts the acknowledged messages for each type of acknowledgement."""
+        """Acknowledged messages, by type of acknowledgement."""
 
     @property
     def idle_s(self) -> float:

@@ -1,4 +1,4 @@
-"""This module defines `quorate topic`, with its commands to create, show, change and delete."""
+"""`quorate topic`, with its commands that create, show, change and delete topics."""
 
 from __future__ import annotations
 

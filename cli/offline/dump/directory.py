@@ -44,7 +44,7 @@ SEGMENT, SIDE, PRODUCERS = ".log", ".raft", ".producers"
 
 
 class DumpSelection(NamedTuple):
-    """This selects the files and the details that a dump shows."""
+    """The files and the details that a dump shows."""
 
     records: bool = False
     areas: Sequence[str] = AREAS

@@ -18,11 +18,11 @@ class DumpLine(NamedTuple):
 
     file: str
     at: int | None
-    """This is the position in the file in bytes, or None if the line is about the whole file."""
+    """The byte position in the file, or None if the line is about the whole file."""
     what: str
     facts: Mapping[str, Any]
     damage: str | None = None
-    """This describes the damage at this position, or is None if there is none."""
+    """What is damaged at this position, if anything."""
 
     def document(self) -> dict[str, Any]:
         """Return the line as a JSON object."""

@@ -1,4 +1,4 @@
-"""This file system can only read, so that a dump cannot change a broker's directory."""
+"""A file system that can only read, so that a dump cannot change a broker's directory."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from raftlog.types import Buffer
 
 
 class ReadOnlyFile:
-    """This implements `raftlog.seams.File` for reading. Every write raises OSError."""
+    """A `raftlog.seams.File` on which every write raises OSError."""
 
     def __init__(self, path: Path) -> None:
         # Non-blocking, in case the path is a named pipe.
@@ -53,7 +53,7 @@ class ReadOnlyFile:
 
 
 class ReadOnlyFileSystem:
-    """This implements `raftlog.seams.FileSystem` for reading the existing tree below `root`."""
+    """A `raftlog.seams.FileSystem` that reads the existing tree below `root`."""
 
     def __init__(self, root: Path) -> None:
         self.root = root

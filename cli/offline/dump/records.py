@@ -24,7 +24,7 @@ SCHEMAS: Mapping[str, RecordCodec] = MappingProxyType(
         SHARE_GROUP_STATE: share_groups,
     }
 )
-"""This maps each internal topic to the codec of its records."""
+"""The codec of each internal topic's records."""
 
 
 def marker_lines(name: str, position: int, data: bytes, header: BatchHeader) -> Iterator[DumpLine]:

@@ -29,8 +29,7 @@ EVERYTHING = 2**63
 
 
 class RecoveredState:
-    """This is the result of recovering a broker's write-ahead log. It tells how much of each Raft
-    group's own files had been synced to disk, and so must be valid.
+    """How much of each group's files was synced, and so must be valid, by the write-ahead log.
 
     `known` is False if the write-ahead log cannot be read. Then all bytes count as synced, because
     reporting a torn write as corruption is better than missing real corruption.
@@ -40,9 +39,9 @@ class RecoveredState:
         self.groups = groups or {}
         self.known = groups is not None
         self.damage = damage
-        """This is why a broker would refuse to start with this write-ahead log, or None."""
+        """Why a broker would refuse to start with this write-ahead log, or None."""
         self.lost: dict[int, str] = {}
-        """This maps the id of each Raft group that has lost data to an error message.
+        """An error message for each Raft group that has lost data.
 
         Records of the write-ahead log may only point to a batch in a segment file. A group is
         listed if such a batch is missing.
@@ -113,8 +112,7 @@ def name_of(group: int, creation: bytes) -> str:
 
 
 class Root(NamedTuple):
-    """This is a broker's data directory that is being dumped: its path, a read-only view of its
-    files, and how much of them had been synced according to the write-ahead log (`trust`)."""
+    """The data directory being dumped, with how much of its files had been synced (`trust`)."""
 
     path: Path
     fs: ReadOnlyFileSystem

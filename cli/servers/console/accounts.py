@@ -52,8 +52,7 @@ class ConsoleAccount:
         self.watch = HealthWatch(asking, nursery, self._answered, patience_s)
         self.elections = Elections()
         self.topics, self.groups = set[str](), frozenset[str]()
-        """These are the topics and groups that the user was last known to be allowed to
-        describe."""
+        """What the user was last known to be allowed to describe."""
         self.used_s = user.network.now_s()
 
     def new_client(self, retry: RetryPolicy | None = None) -> Client:
@@ -85,8 +84,7 @@ class ConsoleAccount:
 
 
 class _Avoiding:
-    """This `Network` refuses connections to brokers that are down, so that no page waits for
-    them."""
+    """A `Network` that refuses connections to brokers that are down, so that no page waits."""
 
     def __init__(self, inner: Network) -> None:
         self._inner = inner

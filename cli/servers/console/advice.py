@@ -23,7 +23,7 @@ class Status:
     advice: str = ""
     command: str = ""
     reasons: tuple[str, ...] = ()
-    """These are all the problems and warnings that `quorate cluster status` would list."""
+    """All problems and warnings that `quorate cluster status` would list."""
 
 
 def status(health: Health, servers: str) -> Status:

@@ -53,7 +53,7 @@ _TITLES: Final = {
 
 
 class Console:
-    """This ASGI application routes each HTTP request to one of the console's views."""
+    """The ASGI application that routes each request to one of the console's views."""
 
     def __init__(self, site: Site, subjects: Sequence[ConsoleRoutes] = table.ALL) -> None:
         self._site = site

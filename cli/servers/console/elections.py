@@ -14,7 +14,7 @@ APART_MS: Final = 10_000
 
 
 class Lead(NamedTuple):
-    """This is the broker that leads a Raft group, with the term of its leadership."""
+    """The broker that leads a Raft group, with the term of its leadership."""
 
     broker: int
     term: int
@@ -30,15 +30,15 @@ class Election:
     leader: int
     count: int
     names: list[str]
-    """These are the names of the first `NAMES_MAX` Raft groups that had this election."""
+    """The first `NAMES_MAX` Raft groups that had this election."""
 
 
 class Elections:
-    """This tracks the leader elections that one user's pages have observed."""
+    """The leader elections that one user's pages have observed."""
 
     def __init__(self) -> None:
         self.recent: deque[Election] = deque(maxlen=KEPT)
-        """These are the latest elections, newest first."""
+        """Newest first."""
         self._leads: dict[str, Lead] = {}
         self._looked_ms = 0
 

@@ -37,17 +37,17 @@ such as "degraded", are defined in `partitions.tools.admin.health`."""
 
 @dataclass(frozen=True)
 class Health:
-    """This is the cluster's health according to the latest response of each broker."""
+    """The cluster's health according to the latest response of each broker."""
 
     verdict: str
     summary: ClusterStatus | None
-    """This is what `quorate cluster status` would report, or None while no broker responds."""
+    """What `quorate cluster status` would report, or None while no broker responds."""
     views: tuple[BrokerView, ...]
     errors: dict[Address, ClientError]
     addresses: dict[int, Address]
-    """This maps broker ids to addresses, and includes the brokers that are down."""
+    """By broker id, including the brokers that are down."""
     permissions: frozenset[AclOperation]
-    """These are the operations that the user may perform on the cluster resource."""
+    """What the user may do on the cluster resource."""
     slow: tuple[Address, ...] = ()
 
     @property
@@ -100,14 +100,13 @@ class _Probe:
     began_s: float = -math.inf
     ended_s: float = -math.inf
     is_greeted: bool = False
-    """This is true once the broker has answered the first request of the current health check,
-    which began at `began_s`."""
+    """Whether the broker has answered the first request of the probe that began at `began_s`."""
     was_quick: bool = True
 
 
 @dataclass
 class HealthWatch:
-    """This probes the brokers on demand, when a page needs the cluster's health."""
+    """Probes the brokers on demand, when a page needs the cluster's health."""
 
     client: Client
     """The client for the probes must not retry, so that a broker's failure shows at once."""

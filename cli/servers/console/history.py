@@ -17,7 +17,7 @@ Key = tuple[str, str, str]
 The owner and the topic may be empty.
 """
 Samples = Mapping[int, Sequence[MetricSample]]
-"""This maps each broker's id to the samples of one scrape."""
+"""The samples of one scrape, by broker id."""
 
 KEPT_MS: Final = 3_600_000
 SERIES_MAX: Final = 10_000
@@ -39,7 +39,7 @@ METRICS: Final = frozenset(
 
 
 class MetricHistory:
-    """This holds the time series behind the console's plots.
+    """The time series behind the console's plots.
 
     Every series has one value for each entry of `times_ms`. A series of only zeros is dropped.
     """
@@ -50,8 +50,7 @@ class MetricHistory:
         self._series: dict[Key, array[float]] = {}
         self._counters: dict[int, dict[tuple[str, str], float]] = {}
         self._coordinators: dict[float, int] = {}
-        """This maps each count of active group coordinators that a scrape of the metrics has
-        reported to the time, in ms, when it was last reported.
+        """When a scrape last reported each count of active group coordinators, in ms.
 
         If the current count is below the highest of the last hour, some consumer groups are missing
         from the metrics.

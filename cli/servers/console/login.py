@@ -1,4 +1,4 @@
-"""These views log a user in to the console and out again."""
+"""The views that log a user in and out."""
 
 from __future__ import annotations
 

@@ -62,7 +62,7 @@ def parsed(page: bytes) -> list[MetricSample]:
 
 
 class Metrics:
-    """This scrapes the brokers' metrics, and holds the latest samples and their history."""
+    """Scrapes the brokers' metrics, and holds the latest samples and their history."""
 
     def __init__(self, network: Network, read: Read, given: Iterable[Address] = ()) -> None:
         """Prepare to scrape the brokers' metrics with the function `read`.
@@ -77,10 +77,10 @@ class Metrics:
         self._scraping = trio.Lock()
         self._scraped_s, self._interval_s = -math.inf, WATCHED_S
         self.latest: dict[int, list[MetricSample]] = {}
-        """This maps each broker's id to its latest samples of the metrics in `FOR_PAGES`."""
+        """The samples of the metrics in `FOR_PAGES`, by broker id."""
         self.history = MetricHistory()
         self.problems: list[str] = []
-        """This lists each admin port that the last scrape could not read, with the reason."""
+        """The admin ports that the last scrape could not read, and why."""
 
     @property
     def has_ports(self) -> bool:

@@ -9,12 +9,12 @@ from typing import Any, Final, Generic, TypeVar
 T = TypeVar("T")
 ROWS: Final = 50
 Keys = Mapping[str, Callable[[T], object]]
-"""This maps a column's name to its sort key, for columns that are not simply a field of the row."""
+"""Sort keys by column, for the columns that are not simply a field of the row."""
 
 
 @dataclass(frozen=True)
 class Paged(Generic[T]):
-    """This is one page of a list that has `total` rows. Pages are numbered from 1."""
+    """One page of a list that has `total` rows. Pages are numbered from 1."""
 
     rows: list[T]
     total: int
@@ -22,7 +22,7 @@ class Paged(Generic[T]):
     pages: int
     size: int = ROWS
     parameter: str = "page"
-    """This names the query parameter that holds the page number."""
+    """The query parameter with the page number."""
 
 
 def paged(rows: Sequence[T], page: int, size: int = ROWS, parameter: str = "page") -> Paged[T]:

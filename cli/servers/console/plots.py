@@ -11,7 +11,7 @@ from typing import Final, NamedTuple
 from partitions.tools import words
 
 WIDTH, HEIGHT = 600, 100
-"""This is the size of a plot in SVG units. The page stretches the plot to fit."""
+"""In SVG units. The page stretches the plot to fit."""
 POINTS_MAX: Final = 180
 SPANS_MINUTES: Final = (2, 10, 30, 60)
 """A plot's time axis is the shortest of these spans that holds all its points."""
@@ -20,18 +20,18 @@ BYTES, BYTES_PER_SECOND, SECONDS = "bytes", "bytes/s", "seconds"
 
 @dataclass(frozen=True)
 class Plot:
-    """This is the data of one plot. Each line has a value for each time, or None for a gap."""
+    """The data of one plot. Each line has a value for each time, or None for a gap."""
 
     title: str
     unit: str
     times_ms: Sequence[int] = ()
     lines: Mapping[str, Sequence[float | None]] = field(default_factory=dict)
     note: str = ""
-    """This explains to the user why the plot is empty or incomplete."""
+    """For the user: why the plot is empty or incomplete."""
 
 
 class Line(NamedTuple):
-    """This is one line of a plot, with SVG paths for its stroke and for the area below it."""
+    """One line of a plot, with SVG paths for its stroke and for the area below it."""
 
     name: str
     path: str
@@ -40,11 +40,11 @@ class Line(NamedTuple):
 
 
 class Drawing(NamedTuple):
-    """This has everything that a template needs to draw a plot."""
+    """What a template needs to draw a plot."""
 
     lines: list[Line]
     levels: list[str]
-    """These are the labels of the vertical axis, from top to bottom."""
+    """The labels of the vertical axis, from top to bottom."""
     minutes: int
     tips: list[tuple[float, int, str]]
     """Each tooltip has its position as a share of the width, its time in ms, and its text."""

@@ -34,7 +34,7 @@ NAVIGATION: Final = {
 _OWN_ADDRESS: Final = re.compile(
     r' (?:href|src|action|formaction|data-next|data-status-url)="(?=/)'
 )
-"""This matches the links in a rendered page, so that the base path can be put before them.
+"""Matches the links in a rendered page, so that the base path can be put before them.
 
 Views and templates write URLs from the console's root. Users' text cannot match, because its quotes
 are escaped.
@@ -42,8 +42,7 @@ are escaped.
 
 
 class Templates:
-    """This renders the console's Jinja templates. The navigation links only to the given
-    `paths`."""
+    """Renders the console's Jinja templates. The navigation links only to the given `paths`."""
 
     def __init__(self, paths: Collection[str]) -> None:
         self._environment = environment = jinja2.Environment(

@@ -12,7 +12,7 @@ from starlette.responses import Response
 Data = Mapping[str, Any]
 """A page's view returns this mapping, which becomes the template's variables or the JSON body."""
 _MARKER: Final = "~"
-"""This prefix protects a path segment that browsers would remove: an empty one, `.` or `..`."""
+"""A prefix that protects a path segment that browsers would remove: an empty one, `.` or `..`."""
 
 
 class Done(NamedTuple):
@@ -57,9 +57,9 @@ class Route(NamedTuple):
 
 @dataclass
 class ConsoleRoutes:
-    """This collects one module's HTTP handlers (views), which register themselves with its
-    decorators. A handler is called with the request (a `Visit`) and the parameters in the URL's
-    path.
+    """One module's HTTP handlers (views), which register themselves with its decorators.
+
+    A handler is called with the request (a `Visit`) and the parameters in the URL's path.
 
     With the option `when_down`, a handler is called even while no broker responds. With
     `is_public`, it needs no login.

@@ -40,8 +40,7 @@ class BrowserSession:
 
 
 class BrowserSessions:
-    """This stores sessions by cookie. One is stored after a login, or once a view puts state in
-    it."""
+    """Sessions by cookie. One is stored after a login, or once a view puts state in it."""
 
     def __init__(self) -> None:
         self._by_cookie: dict[str, BrowserSession] = {}

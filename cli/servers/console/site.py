@@ -25,8 +25,10 @@ PORTS_S: Final = 30.0
 
 @dataclass
 class Site:
-    """This holds the state that all requests to the web console share: browser sessions, each
-    user's Kafka clients, and the brokers' metrics. Background tasks run in `nursery`."""
+    """What all requests share: browser sessions, users' Kafka clients, and the brokers' metrics.
+
+    Background tasks run in `nursery`.
+    """
 
     logins: Logins
     nursery: trio.Nursery
@@ -41,8 +43,8 @@ class Site:
     sessions: BrowserSessions = field(default_factory=BrowserSessions)
     accounts: dict[WebUser, ConsoleAccount] = field(default_factory=dict)
     token: str = field(default_factory=secret, repr=False)
-    """This CSRF token is shared by all browser sessions that did not go through the login form, as
-    when the cluster needs no authentication. A login creates a token of its own."""
+    """The CSRF token of all sessions that did not go through the login form, as when the cluster
+    needs no authentication. A login creates a token of its own."""
 
     def now_s(self) -> float:
         """Return the time in seconds on the clock that sessions and caches use."""

@@ -52,8 +52,7 @@ class Visit:
         request."""
         self.site, self.session, self.query, self._form = site, session, query, form
         self.known_health: Health | None = None
-        """This caches the cluster's health for the rest of this HTTP request. It is None until
-        `health` is first called."""
+        """The result of `health`, cached for the rest of this request."""
 
     @property
     def user(self) -> WebUser:

@@ -30,8 +30,7 @@ UNSUPPORTED_PATHS: Final = {
     "dek-registry": "encryption keys (dek-registry)",
     "exporters": "exporters",
 }
-"""This maps the URL prefixes of Confluent's features that this registry lacks to their names in
-error messages.
+"""The URL prefixes of Confluent's features that this registry lacks, with their names for errors.
 
 They get HTTP 404, which Confluent's serializers take to mean that a topic has no associated
 subjects.
@@ -63,7 +62,7 @@ def refusal(code: int, sentence: str) -> tuple[str, bytes]:
 
 
 class RegistryApi:
-    """This ASGI application serves the REST API of one instance of the schema registry."""
+    """The ASGI application that serves the REST API of one instance of the schema registry."""
 
     def __init__(self, registry: RegistryInstance, logins: Logins) -> None:
         self._registry, self._logins = registry, logins

@@ -33,8 +33,7 @@ SUBJECT_CHARACTERS_MAX: Final = 1000
 
 
 class RegistryRoutes:
-    """This collects one module's routes by method and path. `{}` in a path matches any one
-    segment."""
+    """One module's routes by method and path. `{}` in a path matches any one segment."""
 
     def __init__(self) -> None:
         self.table: list[tuple[str, str, Route]] = []
@@ -71,7 +70,7 @@ class RegistryCall:
     query: dict[str, list[str]]
     body: bytes
     context: str | None = None
-    """This is the schema context if the path begins with /contexts/NAME, and otherwise None."""
+    """The NAME of a path that begins with /contexts/NAME."""
 
     def text(self, name: str) -> str:
         """Return a query parameter, or an empty string if it is absent."""

@@ -31,12 +31,15 @@ TOPICS_MAX: Final = 50_000
 """A user's cache of permissions is cleared when it has more topics than this."""
 _TOPICS_AT_ONCE: Final = 1000
 _OPERATIONS: Final = {"Read": 3, "Write": 4, "Delete": 6, "AlterConfigs": 11}
-"""These are Kafka's codes for the ACL operations."""
+"""Kafka's codes for the ACL operations."""
 
 
 class RequiredOperations(Enum):
-    """This lists the kinds of access to a schema subject. Each value has the Kafka ACL operations
-    that grant that access: the user needs any one of them on the subject's topic."""
+    """The kinds of access to a subject.
+
+    Each value has the Kafka ACL operations that grant that access: the user needs any one of them
+    on the subject's topic.
+    """
 
     READ = ("Read", "Write")
     REGISTER = ("Write",)
@@ -48,7 +51,7 @@ class RequiredOperations(Enum):
 
 
 class SubjectPermissions:
-    """This checks and caches users' permissions. Without authentication, everything is allowed."""
+    """Checks and caches users' permissions. Without authentication, everything is allowed."""
 
     def __init__(self, own_topic: str) -> None:
         self._own_topic = own_topic

@@ -52,7 +52,7 @@ _AT_THE_START: Final = TRANSIENT | {
 
 
 class TrioHost:
-    """This implements `partitions.registry.registry.Host` with trio's locks and threads."""
+    """A `partitions.registry.registry.Host` with trio's locks and threads."""
 
     def __init__(self) -> None:
         self._limiters = {kind: trio.CapacityLimiter(THREADS) for kind in (False, True)}

@@ -1,4 +1,4 @@
-"""These routes serve /config and /mode, globally or for a subject, /contexts and /v1/metadata."""
+"""The routes /config and /mode, globally or for a subject, /contexts and /v1/metadata."""
 
 from __future__ import annotations
 
@@ -22,15 +22,15 @@ from partitions.registry.registry import UNSUPPORTED_SETTINGS
 from raftlog import __version__
 
 _LEVEL: Final = "compatibilityLevel"
-"""This is the JSON field for the compatibility level in responses to GET /config. PUT /config and
-its response call the field `compatibility` instead."""
+"""The field for the compatibility level in responses to GET /config. PUT /config and its response
+call the field `compatibility` instead."""
 _POLICIES: Final = (None, "STRICT", "LENIENT")
 
 routes = RegistryRoutes()
 
 
 class _Settings(Struct, rename="camel"):
-    """This is the body of PUT /config. A null removes a setting, and an absent field keeps it."""
+    """The body of PUT /config. A null removes a setting, and an absent field keeps it."""
 
     compatibility: str | UnsetType | None = UNSET
     alias: str | UnsetType | None = UNSET

@@ -1,4 +1,4 @@
-"""This package has the HTTP server and the authentication of the console and the registry.
+"""The HTTP server and the authentication of the console and the registry.
 
 `listener` describes where to listen, and imports little. `running` opens the port, unless that
 would be unsafe, and runs trio until a signal arrives. `server` serves an ASGI application on the

@@ -10,7 +10,7 @@ from raftlog.addresses import Address
 
 @dataclass(frozen=True, slots=True)
 class WebListener:
-    """These are a web server's options for its address, TLS and safety checks."""
+    """A web server's options for its address, TLS and safety checks."""
 
     address: Address
     tls_cert: Path | None = None

@@ -36,25 +36,24 @@ TOKENS: Final = "OAUTHBEARER"
 
 
 class LoginRefused(Exception):
-    """This is raised for missing or wrong credentials. Its message is a sentence for the user."""
+    """Credentials are missing or wrong. The message is a sentence for the user."""
 
 
 @dataclass(eq=False)
 class WebUser:
-    """This is a user whose credentials the brokers have accepted, with a client that uses them.
+    """A user whose credentials the brokers have accepted, with a client that uses them.
 
     Without authentication, one anonymous user stands for everybody.
     """
 
     name: str
-    """This is the Kafka user's name. It is empty for the anonymous user, and for a user who logged
-    in with an OAuth token."""
+    """The Kafka user; empty for the anonymous user, and after a login with an OAuth token."""
     network: Network
     client: Client
     authenticator: Authenticator | None = field(default=None, repr=False)
     checked_s: float = 0.0
     is_refused: bool = False
-    """This becomes true when the brokers no longer accept the user's credentials."""
+    """Set when the brokers no longer accept the credentials."""
 
 
 def network(target: Target, security: Security | None = None) -> Network:
@@ -71,7 +70,7 @@ _sockets = network
 
 
 class Logins:
-    """This authenticates web users against one cluster, and caches a Kafka client for each."""
+    """Authenticates web users against one cluster, and caches a Kafka client for each."""
 
     def __init__(
         self, target: Target, network: Callable[[Security], Network] | None = None

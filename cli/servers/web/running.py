@@ -28,16 +28,16 @@ BACKLOG: Final = 1024
 
 @dataclass(frozen=True, slots=True)
 class Port:
-    """This is a web server's listening socket, with its TLS context and accepted host names."""
+    """A web server's listening socket, with its TLS context and accepted host names."""
 
     socket: socket.socket
     address: Address
     tls: TlsContext | None = None
     hosts: tuple[str, ...] = ()
-    """These are the additional host names that `--allow-host` accepts."""
+    """The further host names of `--allow-host`."""
     boundary: Boundary = field(default_factory=plain_boundary)
-    """This error boundary catches and counts unexpected exceptions from requests and periodic
-    tasks, so that they do not crash the process."""
+    """Counts unexpected exceptions of requests and periodic tasks, and keeps them from ending the
+    process."""
 
     @property
     def is_tls(self) -> bool:

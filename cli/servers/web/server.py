@@ -40,7 +40,7 @@ BODIES_BYTES_MAX: Final = 256 * 1024 * 1024
 """The bodies of all requests in progress may take this many bytes in total."""
 CONNECTIONS_MAX: Final = 1000
 IDLE_S: Final = 120.0
-"""This timeout applies to a request's headers, to its body, and to each piece of a response."""
+"""The timeout for a request's headers, for its body, and for each piece of a response."""
 SWEEP_S: Final = 5.0
 LINGER_S: Final = 2.0
 """After rejecting a request, the server drains its input for this long before it closes.
@@ -65,18 +65,18 @@ class _Refused(Exception):
 
 @dataclass
 class _Server:
-    """This is the state that all connections of one HTTP server share."""
+    """What all connections of one HTTP server share."""
 
     app: Application
     port: Port
     body_bytes_max: int
     refusal: Refusal
     hosts: frozenset[str] | None
-    """These are the accepted names in the Host header. None accepts any."""
+    """The accepted names in the Host header; None accepts any."""
     connections: int = 0
     body_bytes: int = 0
     idle: dict[trio.CancelScope, float] = field(default_factory=dict)
-    """This maps idle connections to when they became idle. The oldest is evicted for a new one."""
+    """When each idle connection became idle. The oldest is evicted for a new one."""
     sending: dict[trio.CancelScope, float] = field(default_factory=dict)
 
 
@@ -162,7 +162,7 @@ def _is_known(header: bytes, names: frozenset[str]) -> bool:
 
 
 class _Connection:
-    """This serves one HTTP connection, and holds the state of its current request."""
+    """Serves one HTTP connection, and holds the state of its current request."""
 
     def __init__(
         self, server: _Server, stream: trio.abc.Stream, peer: Any, scope: trio.CancelScope

@@ -1,4 +1,4 @@
-"""This package searches, decodes and produces the records of a topic for the console.
+"""Searches, decodes and produces the records of a topic for the console.
 
 A search is a series of short steps. Each is one request of the browser, and the offsets that are
 left travel in its URL (`cursors`). So the console keeps no running search, and a search stops when

@@ -42,8 +42,7 @@ UNDECIDED: Final = "undecided"
 
 
 class RecordField(NamedTuple):
-    """This holds a record's key or value. `data` may be truncated, and `size` is the full
-    length."""
+    """A record's key or value. `data` may be truncated, and `size` is the full length."""
 
     data: bytes
     size: int
@@ -55,7 +54,7 @@ class RecordField(NamedTuple):
 
 
 class FoundRecord(NamedTuple):
-    """This is a record that a search has found. A key or a value of None is Kafka's null."""
+    """A record that a search has found. A key or a value of None is Kafka's null."""
 
     partition: int
     offset: int
@@ -65,12 +64,12 @@ class FoundRecord(NamedTuple):
     headers: list[tuple[RecordField, RecordField | None]]
     header_count: int
     state: str | None
-    """This is why read_committed consumers do not get the record, or None if they do."""
+    """Why read_committed consumers do not get the record, or None if they do."""
     batch: BatchHeader
 
 
 class SearchCriteria(NamedTuple):
-    """These criteria select the records that a search returns, and its direction."""
+    """Which records a search returns, and in which direction."""
 
     filter: Selector
     hidden: bool = False
@@ -89,7 +88,7 @@ class SearchCriteria(NamedTuple):
 
 
 class ScannedBatch(NamedTuple):
-    """This is one record batch from a Fetch response.
+    """One record batch from a Fetch response.
 
     `state` is None if read_committed consumers get its records. Otherwise it says why they do not,
     for example because the transaction was aborted.
@@ -101,15 +100,15 @@ class ScannedBatch(NamedTuple):
 
 
 class ScannedChunk(NamedTuple):
-    """This is the result of searching the batches of one Fetch response."""
+    """The result of searching the batches of one Fetch response."""
 
     found: list[FoundRecord]
-    """These are the matching records, in the direction of the search."""
+    """In the direction of the search."""
     reached: int
     """The search of the partition continues from this offset. It is the first unread offset in a
     forward search, and the lowest offset that was read in a backward search."""
     timestamp_ms: int | None
-    """This is the maximum timestamp of the last batch that was read completely, if known."""
+    """The maximum timestamp of the last batch that was read completely, if known."""
     problem: str | None
 
 

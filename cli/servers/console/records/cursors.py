@@ -29,11 +29,10 @@ class Cursor(NamedTuple):
     holds the range of offsets that is still unread in each partition."""
 
     total: int
-    """This is the number of offsets that the search had to read when it began."""
+    """The number of offsets that the search had to read when it began."""
     spans: dict[int, ScanSpan]
     unknown: frozenset[int] = frozenset()
-    """These are the partitions whose range of offsets to search is not known yet, because
-    ListOffsets has failed for them so far."""
+    """The partitions whose range is not known yet, because ListOffsets has failed so far."""
 
 
 def encode(cursor: Cursor, kept: dict[str, str]) -> str:

@@ -28,16 +28,16 @@ _ASCII: Final = bytes(byte if 32 <= byte < 127 else ord(".") for byte in range(2
 
 
 class Shown(NamedTuple):
-    """This is a record's key or value, formatted as text for a page."""
+    """A record's key or value, formatted as text for a page."""
 
     kind: str
-    """This names the format in which the bytes were interpreted, such as JSON or hex."""
+    """The format in which the bytes were interpreted, such as JSON or hex."""
     text: str
     size: int
-    """This is the size of the whole key or value in bytes, even if the text is truncated."""
+    """Bytes of the whole key or value, even if the text is truncated."""
     is_cut: bool = False
     note: str | None = None
-    """This explains why the data is not shown in the requested format."""
+    """Why the data is not shown in the requested format."""
 
     def within(self, characters: int) -> Shown:
         """Return a copy whose text is truncated to this many characters."""

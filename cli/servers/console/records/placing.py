@@ -22,7 +22,7 @@ MakeScan = Callable[[Mapping[int, ScanSpan], SearchCriteria], RecordScan]
 
 
 class WithKey(NamedTuple):
-    """This `Selector` matches the records that have exactly this key."""
+    """A `Selector` for the records that have exactly this key."""
 
     key: bytes
     is_empty: bool = False
@@ -37,8 +37,7 @@ class WithKey(NamedTuple):
 
 
 class Placed(NamedTuple):
-    """This is the partition chosen for a key, with a sentence that explains the choice to the
-    user."""
+    """The partition chosen for a key, with a sentence that explains the choice to the user."""
 
     partition: int
     remark: str

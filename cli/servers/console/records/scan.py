@@ -62,7 +62,7 @@ class ScanSpan(NamedTuple):
 
 
 class RecordScan:
-    """This searches ranges of offsets in a topic's partitions for matching records.
+    """Searches ranges of offsets in a topic's partitions for matching records.
 
     `spans` has the range that is still unread in each partition, and shrinks as the search
     proceeds. If a partition cannot be fetched, its range stays as it is, and the error is put into
@@ -89,7 +89,7 @@ class RecordScan:
         self.bytes = 0
         self.failures: dict[int, ClientError] = {}
         self.skipped: dict[int, str] = {}
-        """This maps a partition to the reason why its latest unreadable batch was skipped."""
+        """Why each partition's latest unreadable batch was skipped."""
 
     async def step(self, limit: int, seconds: float, times: Mapping[int, int]) -> list[FoundRecord]:
         """Return the next `limit` matching records in timestamp order, or as many as were found

@@ -39,7 +39,7 @@ _NAMES: Final = {"AVRO": "Avro", "PROTOBUF": "Protobuf", "JSON": "JSON Schema"}
 
 
 class BySchema(NamedTuple):
-    """This is a key or value decoded to JSON. An empty `kind` means that it was not decoded."""
+    """A key or value decoded to JSON. An empty `kind` means that it was not decoded."""
 
     kind: str = ""
     json: bytes = b""
@@ -102,14 +102,13 @@ async def _decoder(visit: Visit) -> RegistryDecoder:
 
 
 class TopicDecoder:
-    """This decodes the records of one search or download by their schemas, in a worker thread."""
+    """Decodes the records of one search or download by their schemas, in a worker thread."""
 
     def __init__(self, topic: str) -> None:
         self._topic = topic
         self._decoder: RegistryDecoder | Failed = Failed("no registry was asked")
         self.failure: Failed | None = None
-        """This is the registry's failure, if one kept a record that names a schema from being
-        decoded."""
+        """The registry's failure, if one kept a record that names a schema from being decoded."""
 
     async def connect(self, visit: Visit) -> None:
         """Prepare the decoder. Nothing is sent to the registry until a record names a schema."""

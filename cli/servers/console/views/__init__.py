@@ -1,4 +1,4 @@
-"""This package has the pages and actions of the console, in one module for each subject.
+"""The pages and actions of the console, in one module for each subject.
 
 - The cluster is shown by `overview`, `brokers`, `consensus` and `activity`.
 - Its data is shown by `topics`, `records`, `sending`, `delays`, `groups`, `queues`, `schemas` and

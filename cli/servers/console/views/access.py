@@ -1,4 +1,4 @@
-"""These views list and change SCRAM users, ACLs and quotas."""
+"""Views that list and change SCRAM users, ACLs and quotas."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""These views show work in progress: open transactions and partition reassignments."""
+"""Views of work in progress: open transactions and partition reassignments."""
 
 from __future__ import annotations
 

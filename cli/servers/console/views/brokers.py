@@ -1,4 +1,4 @@
-"""These views show one broker: its state and plots, its replicas, and its settings."""
+"""Views of one broker: its state and plots, its replicas, and its settings."""
 
 from __future__ import annotations
 

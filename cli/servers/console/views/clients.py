@@ -1,4 +1,4 @@
-"""These views show the clients of the cluster, and those of one topic."""
+"""Views of the cluster's clients, and of one topic's."""
 
 from __future__ import annotations
 

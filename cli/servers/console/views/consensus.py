@@ -35,7 +35,7 @@ _DONE: Final = {
 
 @dataclass(frozen=True, slots=True)
 class Group:
-    """This is one Raft group on the page: a partition, or the metadata quorum."""
+    """One Raft group on the page: a partition, or the metadata quorum."""
 
     name: str
     topic: str | None

@@ -1,4 +1,4 @@
-"""These views show the records that wait in delay topics, and those that the target rejected.
+"""Views of the records that wait in delay topics, and of those that the target rejected.
 
 A delay topic holds each record until it is due, and then delivers it to its target topic.
 """
@@ -24,7 +24,7 @@ from partitions.tools.words import counted
 DELAY_TOPICS_S: Final = 5.0
 """The list of delay topics is cached this long, since it needs the settings of all topics."""
 LISTED: Final = 200
-"""This many of the records that are due next are fetched, and then split into pages."""
+"""How many of the records that are due next are fetched, and then split into pages."""
 REFUSED_LISTED: Final = 50
 SHOWN_BYTES: Final = 1024
 

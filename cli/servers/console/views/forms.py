@@ -1,4 +1,4 @@
-"""These helpers parse form fields and filter lists for several of the console's pages."""
+"""Parsing of form fields and filtering of lists, for several of the console's pages."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""These views show, reset and delete consumer, share and streams groups."""
+"""Views that show, reset and delete consumer, share and streams groups."""
 
 from __future__ import annotations
 

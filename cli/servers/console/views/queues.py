@@ -1,4 +1,4 @@
-"""These views show the waiting and locked messages of queues, and replay their dead letters."""
+"""Views that show the waiting and locked messages of queues, and replay their dead letters."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""These views search a topic, tail it live, show single records, and download records."""
+"""Views that search a topic, tail it live, show single records, and download records."""
 
 from __future__ import annotations
 
@@ -58,20 +58,18 @@ _UNDECODED: Final = "Records with a schema were only searched as they are stored
 
 routes = ConsoleRoutes()
 _cursors: Final = WeakKeyDictionary[WebUser, dict[str, str]]()
-"""This holds each user's search cursors that are too long for a URL."""
+"""Each user's search cursors that are too long for a URL."""
 
 
 class RecordSearch:
-    """This holds a search's criteria, parsed from the URL, and the offsets of the topic's
-    partitions."""
+    """A search's criteria, parsed from the URL, and the offsets of the topic's partitions."""
 
     def __init__(self, visit: Visit, topic: str) -> None:
         self.visit, self.topic = visit, topic
         self.start = forms.choice(visit, "start", STARTS)
         self.limit = visit.number("room", visit.number("limit", LIMIT, 1, LIMIT_MAX), 1, LIMIT_MAX)
-        """This is the number of records that this request should find. If earlier requests of the
-        search have partly filled the page, the query parameter `room` gives the number still
-        missing."""
+        """How many records this request should find. If earlier requests of the search have partly
+        filled the page, the query parameter `room` gives the number still missing."""
         self.decoder = schemas.TopicDecoder(topic)
         self._fields = [text for text in visit.texts("field") if text.strip()]
         texts, regex = map(visit.text, FILTERS), visit.flag("regex")
@@ -232,14 +230,12 @@ class RecordSearch:
 
 
 class Step(NamedTuple):
-    """This is the result of one request of a record search: the records for one page, and the
-    `RecordScan` that found them, which knows the offsets that are still unread."""
+    """What one request of a search has found, and the scan that knows what is still unread."""
 
     found: list[FoundRecord]
     scan: RecordScan
     undecoded: Failed | None
-    """This is the schema registry's error, if it kept records from being decoded for the search's
-    filter. Otherwise it is None."""
+    """The schema registry's error, if it kept records from being decoded for the filter."""
 
 
 def _offsets(found: Mapping[int, Offset]) -> dict[int, int]:
@@ -473,8 +469,7 @@ async def download(visit: Visit, topic: str) -> Response:
 
 
 class _Download(StreamingResponse):
-    """This response closes its generator, which Starlette leaves open if the browser
-    disconnects."""
+    """A response that closes its generator, which Starlette leaves open after a disconnect."""
 
     body_iterator: AsyncGenerator[bytes, None]
 

@@ -1,4 +1,4 @@
-"""These views browse the schema registry, compare versions, and check and register new ones."""
+"""Views that browse the schema registry, compare versions, and check and register new ones."""
 
 from __future__ import annotations
 

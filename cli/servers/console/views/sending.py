@@ -1,5 +1,4 @@
-"""This view produces a record, by default encoded and partitioned like the topic's other
-records."""
+"""The view that produces a record, by default encoded and partitioned like the topic's others."""
 
 from __future__ import annotations
 
@@ -34,14 +33,13 @@ ENCODINGS: Final[Mapping[str, Callable[[str], bytes]]] = {
     "int64": lambda text: int(text).to_bytes(8, signed=True),
 }
 AUTO: Final = "auto"
-"""This choice in the form for producing a record makes the console imitate the topic's existing
-records.
+"""The form's choice to imitate the topic's existing records.
 
 As a partitioner, it picks the partition that already has the key. As an encoding, it uses the
 topic's schema, or the integer format of recent records, or else text.
 """
 RECENT: Final = 20
-"""This many of the newest records are sampled to learn how a topic is encoded and partitioned."""
+"""How many of the newest records are sampled to learn how a topic is encoded and partitioned."""
 RECENT_S: Final = 1.0
 
 routes = ConsoleRoutes()

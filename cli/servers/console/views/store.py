@@ -1,5 +1,4 @@
-"""These read-only pages show quorate's etcd-like key-value store: keys, their history, leases and
-locks.
+"""Read-only views of the key-value store: keys, their history, leases and locks.
 
 The store's users are separate from Kafka's. Each browser session enters its own credentials and
 shared secret for the store, and the console has none. Keys are arbitrary bytes, so the function
@@ -58,7 +57,7 @@ routes = ConsoleRoutes()
 
 @dataclass(frozen=True)
 class Login:
-    """These are the credentials that a browser session has entered for the key-value store."""
+    """The credentials that a browser session has entered for the key-value store."""
 
     user: str = ""
     password: str = field(default="", repr=False)
@@ -66,15 +65,14 @@ class Login:
 
 
 class Ports(NamedTuple):
-    """These are the addresses at which the running brokers serve the key-value store."""
+    """The addresses at which the running brokers serve the key-value store."""
 
     addresses: list[str]
     has_tls: bool
 
 
 class NoAccess(Exception):
-    """This is raised if the store is turned off, needs other credentials, or denies the
-    permission."""
+    """The store is turned off, needs other credentials, or denies the permission."""
 
     def __init__(self, state: str, reason: str = "") -> None:
         super().__init__(reason)

@@ -1,4 +1,4 @@
-"""This module collects the URL routes of all the console's pages and actions in one list, `ALL`."""
+"""The routes of all the console's pages and actions, in one list."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""These views list, create, change and delete topics, and show their partitions and settings."""
+"""Views that list, create, change and delete topics, and show their partitions and settings."""
 
 from __future__ import annotations
 
@@ -43,13 +43,12 @@ routes = ConsoleRoutes()
 
 
 class Usage(NamedTuple):
-    """These are a partition's offsets and sizes. An offset is None if the leader did not return
-    it."""
+    """A partition's offsets and sizes. An offset is None if the leader did not return it."""
 
     first: int | None
     end: int | None
     sizes: dict[int, int]
-    """This maps a broker's id to the size of its replica in bytes."""
+    """The bytes of each replica, by broker id."""
     problem: str | None
 
     @property
