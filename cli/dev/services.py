@@ -59,7 +59,7 @@ class Service:
     that is in use is an error."""
     listener: socket.socket = field(init=False)
     taken_port: int | None = field(init=False, default=None)
-    """If the wanted port was taken and another one is used, this is the wanted port."""
+    """The wanted port, if it was taken and another one is used."""
 
     def __post_init__(self) -> None:
         try:

@@ -62,8 +62,8 @@ class _Seen:
         self.logs: defaultdict[int, dict[int, Any]] = defaultdict(dict)
         """The values of the final read, by partition and offset."""
         self.copiers: dict[tuple[int, Any], int] = {}
-        """For each partition and record value, this counts the successful `copy` operations
-        (consume, then produce to another partition) that polled the record."""
+        """By partition and value, how many successful `copy` operations (consume, then produce to
+        another partition) polled the record."""
         self.unknown = 0
         """The number of `copy` operations with an unknown outcome. The history does not show which
         records they polled, so each may have added one more copy of any record."""

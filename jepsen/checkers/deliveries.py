@@ -102,8 +102,8 @@ class PolledLog:
         are anomalies. Each is the record's offset, and the position in the history at which the
         acknowledgement completed."""
         self.polls: list[list[PolledRecord]] = []
-        """For each poll that returned records of this partition, this lists the records delivered.
-        The polls are in the order of their invocations."""
+        """The records of each poll that returned some, in the order of the polls' invocations. The
+        polls are in the order of their invocations."""
         self.unknown: list[tuple[int, int]] = []
         """Polls with an unknown outcome, which may have acquired records. Each is given by the
         positions of its invocation and completion in the history."""

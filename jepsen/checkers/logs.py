@@ -94,8 +94,8 @@ class ObservedLog:
         self.values: dict[int, Any] = {}
         """The first value that was seen at each offset."""
         self.others: dict[tuple[int, Any], int] = {}
-        """If operations saw different values at one offset, this has every (offset, value) except
-        the first. Each maps to the invocation number of the first operation that saw it."""
+        """Where operations saw different values at one offset: every (offset, value) but the first,
+        with the invocation number of the first operation that saw it."""
 
     def see(self, number: int, offset: int, value: Any) -> None:
         """Record that operation `number` polled this record, or had it acknowledged at this

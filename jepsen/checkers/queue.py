@@ -250,8 +250,7 @@ class _FinalReader:
         self.idle_polls = 0
         """Its empty polls in a row."""
         self.polls: defaultdict[str, list[tuple[int, int]]] = defaultdict(list)
-        """For each partition, this lists a consumer's polls that returned records from it, each as
-        (last offset, invocation number)."""
+        """By partition, its polls that returned records, as (last offset, invocation number)."""
         self.last_poll: int | None = None
 
     def poll(self, number: int, value: Any) -> None:

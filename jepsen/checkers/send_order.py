@@ -23,9 +23,8 @@ class SendOrder:
         self._highest: dict[object, tuple[int, Op]] = {}
         """Each log's highest acknowledged offset, and the completion that reported it."""
         self._before: dict[int | str, dict[object, tuple[int, Op] | None]] = {}
-        """For each process with a send in progress, this has the highest acknowledged offset of
-        each partition that it sends to, as of the send's invocation. The send must not get a lower
-        offset."""
+        """For each process with a send in progress, the highest acknowledged offset of each
+        partition that it sends to, as of the invocation. The send must not get a lower offset."""
         self._wrong: list[str] = []
         self._count = 0
 

@@ -33,13 +33,11 @@ class Table:
         """Lost acknowledged writes, by key and offset."""
         self._acknowledged: dict[tuple[int, int], Op] = {}
         self._written: dict[tuple[int, Any], int] = {}
-        """For each (key, value) of a compacted topic, this counts the writes that succeeded or have
-        an unknown outcome."""
+        """By (key, value), the number of writes that succeeded or have an unknown outcome."""
         self._found: dict[tuple[int, Any], list[Op]] = {}
-        """For each (key, value) of a compacted topic, this lists one operation per offset at which
-        that record was seen: the first that saw it there."""
+        """By (key, value), the first operation that saw the record at each of its offsets."""
         self._logs: list[dict[int, tuple[int, Any]]] = [{} for _ in range(PARTITIONS)]
-        """For each partition, this maps an offset to the key and value seen there."""
+        """The key and value seen at each offset, by partition."""
         self._ends = [-1] * PARTITIONS
         """The highest offset seen in each partition."""
         self._before: dict[int | str, Any] = {}

@@ -141,7 +141,7 @@ class KafkaClient:
         self._keys: list[int] = []
         """The keys (partitions) to read while the consumer is not a member of a consumer group."""
         self._next: dict[int, int] = {}
-        """For each partition, this holds the offset after the last record that was polled."""
+        """The offset after the last polled record of each partition."""
         self._member = False
         self._moved: list[int] = []
         """The partitions that the consumer group has assigned to this consumer, or revoked from it,

@@ -81,8 +81,8 @@ ACTIVITIES: Final = {
     "mirror": 1,
     "recovery": 1,
 }
-"""A swarm test may run these background activities beside its workload. Like SIDE_WORKLOADS, this
-maps each name to the lowest feature level of the cluster that supports it."""
+"""Background activities that a swarm test may run beside its workload, each with the lowest feature
+level that supports it."""
 HISTORIES: Final = {"restore": 1, "clone": 1, "staging": levels.TIERED_STORAGE}
 """Activities that start brokers from copies of disks: a restore from snapshots, a cloned broker,
 and a second cluster beside the original (`staging`). Each maps to the cluster feature level that it

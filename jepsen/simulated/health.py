@@ -28,7 +28,7 @@ class HealthCheck:
     def __init__(self, cluster: SimCluster) -> None:
         self._cluster = cluster
         self._terms = defaultdict[int, int](int)
-        """For each Raft group, this is the highest term seen so far."""
+        """The highest term seen so far in each Raft group."""
         self._due = defaultdict[int, int](int)
         """For each Raft group, every in-sync replica must have this index, which was committed more
         than LAG_MAX_US ago."""

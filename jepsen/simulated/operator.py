@@ -202,8 +202,8 @@ class _Operators:
             "delay": (2, self._delay, (*UNPLACED, ErrorCode.INVALID_CONFIG)),
             "delete": (1, self._delete, ()),
         }
-        """For each action's name, this has its weight in the random choice, its function, and the
-        error codes with which the cluster may refuse it."""
+        """Each action's weight in the random choice, its function, and the errors with which the
+        cluster may refuse it."""
 
     @property
     def _image(self) -> MetadataImage:

@@ -34,8 +34,8 @@ COORDINATED: Final = {
     "transactions": (TRANSACTION_STATE, int(SETTINGS["transaction.state.log.num.partitions"])),
     "shares": (SHARE_GROUP_STATE, int(SETTINGS["share.coordinator.state.topic.num.partitions"])),
 }
-"""For each kind of coordinator that a fault can aim at, this has the internal topic whose leaders
-play that role, and its number of partitions."""
+"""For each kind of coordinator that a fault can aim at, the internal topic whose leaders play that
+role, and its number of partitions."""
 
 
 class SimLinks(Links):

@@ -44,7 +44,7 @@ class BrokerSystem(Processes):
     no_reassignments = ""
     client_security = ClientSecurity()
     left_behind: Sequence[str] = ()
-    """After `stop`, this describes whatever the run could not remove from the cluster."""
+    """After `stop`: whatever the run could not remove from the cluster."""
     _scattered = False
     """Whether a reassignment has left partitions with few replicas, which `heal` has to undo."""
 

@@ -55,8 +55,8 @@ class DelayWorkload:
     def __init__(self) -> None:
         self._written = 0
         self._awaited: dict[int, dict[int, tuple[int, int]]] = {key: {} for key in KEYS}
-        """The delayed records that have been written and still have to be delivered. For each
-        partition, this maps a record's value to its offset and its due time in milliseconds."""
+        """The written records that still have to be delivered: (offset, due time in ms) by
+        partition and value."""
         self._arrived: set[int] = set()
         self._asked: set[tuple[int, int]] = set()
         """The partition and offset of each delayed record whose cancellation has been requested,

@@ -84,7 +84,7 @@ class Client:
         self.routes = RoutingTable(bootstrap)
         self._connections: dict[Address, ClientConnection] = {}
         self._offered: dict[ClientConnection, dict[int, range]] = {}
-        """For each connection, this has the version ranges that the broker supports, by API key."""
+        """The versions that each connection's broker supports, by API key."""
         self._has_connected = False
         self._brokers_forward = True
         """While this is True, requests for the controller are sent to any broker, which forwards

@@ -52,8 +52,7 @@ class ClientError(Exception):
     unknown: bool = False
     """If this is set, the request is a write that may have taken effect, or still may."""
     causes: tuple[ClientError, ...] = ()
-    """For a request that could go to any broker, this has the error of each broker that was
-    tried."""
+    """The error of each broker that was tried, if the request could go to any."""
     is_credential_rejected: bool = False
     """If this is set, the broker has checked the password, token or ticket, and rejected it."""
 

@@ -95,8 +95,8 @@ class AclIndex:
                 lengths.setdefault(kind, set()).add(len(name))
         self._hosts = _Hosts(hosts)
         self._lengths = {kind: sorted(found) for kind, found in lengths.items()}
-        """For each resource type, this has the sorted lengths of the prefixes in ACLs. Only those
-        prefixes of a name need a lookup."""
+        """By resource type, the sorted lengths of the prefixes in ACLs. Only those prefixes of a
+        name need a lookup."""
 
     def client(self, principal: Principal, address: str) -> AclClient:
         """Describe a client by its principal, and by the ACL hosts that match its IP address."""

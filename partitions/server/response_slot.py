@@ -57,11 +57,11 @@ class Slot:
         self.buffers: list[Buffer] | None = None
         self.pending: Pending[Any] | None = None
         self.granted = 0
-        """If the request arrived in several reads, this is the memory in bytes that was reserved
-        for it in advance. Otherwise it is 0."""
+        """The bytes reserved in advance for a request that arrived in several reads; otherwise
+        0."""
         self.held = 0
-        """If the request arrived whole, this is its size, which counts against the memory budget
-        for requests until it is answered. Otherwise it is 0."""
+        """The size of a request that arrived whole, which counts against the request budget until
+        it is answered; otherwise 0."""
         self.limits: ClientLimits | None = None
         """The client's quotas, or None if none applies to this request."""
 

@@ -33,8 +33,8 @@ class SimConsumer:
         self._marks = dict.fromkeys(range(partitions), 0)
         """The last known high watermark by partition."""
         self._ends = dict.fromkeys(range(partitions), 0)
-        """For each partition, this is the last known high watermark, or the last stable offset
-        under `read_committed`."""
+        """Each partition's last known high watermark, or last stable offset under
+        `read_committed`."""
 
     def is_behind(self, partition: int) -> bool:
         """Return whether the last fetch showed that the partition has more records than were

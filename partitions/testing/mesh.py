@@ -98,7 +98,7 @@ class SimMesh:
         self._links: dict[int, _Link] = {}
         self._dialled: dict[int, None] = {}
         self.refused: dict[int, str] = {}
-        """For each node, this has the reason why its latest refused handshake was refused."""
+        """By node, the reason for the latest refusal of a handshake."""
         self.identities = Identities(me, lambda node: node in self.connected())
         self.events: PeerEvents
         """Told when a peer connects, disconnects or sends a frame. Must be set before `start`."""

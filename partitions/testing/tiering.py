@@ -44,8 +44,7 @@ class BucketWatch:
         """Decides whether a newly uploaded object is lost at once."""
         self._written: set[str] = set()
         self._starts = Counter[str]()
-        """For each partition's folder in the bucket, this is the highest log start offset seen so
-        far."""
+        """The highest log start offset seen so far, by the partition's folder in the bucket."""
         self._bucket.on_change = self._changed
 
     def note_log_start(self, key: str) -> None:

@@ -42,8 +42,8 @@ class SimWorld:
         self.endings: list[tuple[int, str]] = []
         """The address and the reason of each broker that has ended its own process."""
         self.bad_messages: list[tuple[int, str]] = []
-        """For each message that a Raft group has rejected as invalid, this has the broker's network
-        address and the reason."""
+        """The broker's address and the reason, for each message that a Raft group has rejected as
+        invalid."""
         self._leaders: dict[tuple[int, int], int] = {}
 
     def for_another_cluster(self) -> SimWorld:

@@ -62,8 +62,8 @@ class CommandDestination(NamedTuple):
     origin: str
     """Where the addresses were configured, such as in a profile; empty for the command line."""
     settings: dict[str, str]
-    """For a cluster, these are the Kafka client settings without the addresses. For a key-value
-    store, they are the profile's QUORATE_META variables."""
+    """A cluster's client settings without the addresses, or the profile's QUORATE_META variables
+    for a key-value store."""
     warnings: tuple[str, ...] = ()
     registry: RegistrySettings = RegistrySettings()
 

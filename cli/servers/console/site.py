@@ -35,7 +35,7 @@ class Site:
     metrics: Metrics
     read_only: bool = False
     dev: RemoteControl | None = None
-    """Under `quorate dev`, this controls the brokers' processes. Otherwise it is None."""
+    """Controls the brokers' processes under `quorate dev`; otherwise None."""
     patience_s: float = PATIENCE_S
     """A page waits at most this long for optional data, such as metrics."""
     base_path: str = ""

@@ -56,8 +56,7 @@ class SubjectPermissions:
     def __init__(self, own_topic: str) -> None:
         self._own_topic = own_topic
         self._known: WeakKeyDictionary[WebUser, dict[str, tuple[int, float]]] = WeakKeyDictionary()
-        """For each user and topic, this holds the bit set of allowed operations and its expiry
-        time."""
+        """By user and topic, the bit set of allowed operations and its expiry time."""
 
     def topic_of(self, subject: str | None) -> str:
         """Return the topic whose ACLs govern a subject. None stands for the registry as a whole."""

@@ -73,7 +73,7 @@ class HistoryTransactions:
         """Item n is the number of the first transaction that was invoked after transaction n
         completed successfully. It is NONE if transaction n did not succeed."""
         self._previous = array("q")
-        """For each transaction, this has its process's previous successful one, or NONE."""
+        """For each transaction, its process's previous successful one, or NONE."""
 
     def __len__(self) -> int:
         return len(self.first)

@@ -30,8 +30,7 @@ class GroupPosition(NamedTuple):
     offset: int
     metadata: str | None = None
     lag: int | None = None
-    """For a share group, this counts the unfinished offsets, if its coordinator knows their
-    number."""
+    """A share group's number of unfinished offsets, if its coordinator knows it."""
 
     def lag_until(self, end: int) -> int:
         """Return the lag in a partition with this high watermark."""

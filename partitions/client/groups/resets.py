@@ -31,7 +31,7 @@ class Move(NamedTuple):
     old: int | None
     new: int
     remark: str | None = None
-    """If an offset reset chooses another offset than the user has requested, this says why."""
+    """Why the reset chooses another offset than the requested one, if it does."""
 
 
 async def plan(

@@ -34,8 +34,7 @@ class EnabledMechanism(NamedTuple):
     """connections.max.reauth.ms: clients must re-authenticate within this time. With 0, only
     expiring credentials limit a session."""
     keys: IssuerKeys | None = None
-    """For OAUTHBEARER, these are the token issuer's public keys (JWKS), which a background task of
-    the broker downloads. Other mechanisms have None."""
+    """The token issuer's public keys for OAUTHBEARER; None for other mechanisms."""
 
 
 @dataclass(frozen=True, slots=True)

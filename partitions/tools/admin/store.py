@@ -25,8 +25,7 @@ class BrokerStoreView(NamedTuple):
     serving: frozenset[int] = frozenset()
     """The members that the reporting broker can reach, and whose replicas are intact."""
     damage: str = ""
-    """If the reporting broker's replica of the embedded key-value store is offline, this says why.
-    Otherwise it is empty."""
+    """Why the reporting broker's replica is offline; empty if it is not."""
 
 
 class StoreStatus(TypedDict):

@@ -36,7 +36,7 @@ CHOICES: Final[Mapping[str, Mapping[str, int]]] = {
     "operation": _by_word(AclOperation),
     "permission": _by_word(AclPermission),
 }
-"""For each field of an ACL, this maps the words of `acls.described` to Kafka's numeric codes."""
+"""For each field of an ACL, Kafka's codes by the words of `acls.described`."""
 
 routes = ConsoleRoutes()
 

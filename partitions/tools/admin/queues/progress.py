@@ -39,8 +39,8 @@ class Offsets(NamedTuple):
     lag: int
     """The number of unfinished offsets, as in Kafka."""
     passed: int = 0
-    """If records were deleted from the log before the share group reached them, this counts the
-    offsets from the group's stored start offset up to the log start offset. Otherwise it is 0."""
+    """The number of offsets from the group's stored start up to the log start offset, if records
+    were deleted before the group reached them; otherwise 0."""
 
 
 async def offsets(client: Client, queue: ShareQueue) -> dict[TopicPartition, Offsets]:
@@ -72,8 +72,7 @@ class Backlog(NamedTuple):
     expired: int
     """The number of offsets that were deleted unfinished, for example by retention."""
     limit: str | None = None
-    """If the partition's leader gives the share group's members no further records because a limit
-    is reached, this describes that limit. Otherwise it is None."""
+    """The limit because of which the leader gives the members no further records, or None."""
     dead_letter_problem: str = ""
     """Why the leader cannot write the group's dead letters, if that is so."""
 

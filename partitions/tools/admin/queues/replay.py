@@ -96,12 +96,11 @@ class ReplayOutcome:
     reasons: list[Stayed] = field(default_factory=list)
     """The first NAMED_MAX dead letters that could not be sent back, and why."""
     not_deleted: str = ""
-    """If the dead letters that were sent back to their topics could not be deleted from the
-    dead-letter topic, this says why. They will not be sent again, because they are durably recorded
-    as sent."""
+    """Why the replayed dead letters could not be deleted from the dead-letter topic, if so. They
+    will not be sent again, because they are durably recorded as sent."""
     missing_permission: str = ""
-    """Which dead letters were sent back is recorded in a consumer group's committed offsets. If the
-    user lacks a permission for that, this names it. Otherwise it is empty."""
+    """The permission, if any, that the user lacks to record the replay in a consumer group's
+    committed offsets."""
     is_complete: bool = True
 
     def sentences(self, named: int = NAMED_MAX, *, dry_run: bool = False) -> Iterator[str]:

@@ -22,8 +22,7 @@ from partitions.tools.errors import ClusterUnavailable, Failed
 
 LOOK_S = 0.5
 REPLICAS = "replicas"
-"""In the controller's list of long-running operations, this is the `kind` of an entry that changes
-the replicas of one partition."""
+"""The `kind` of a pending operation that changes the replicas of one partition."""
 RATE_S = 1.0
 """Replica sizes are measured twice, this many seconds apart, to compute how fast a partition
 reassignment copies data."""

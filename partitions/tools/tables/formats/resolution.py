@@ -63,11 +63,9 @@ class Shape:
     type: pa.DataType = field(default_factory=pa.null)
     """The Arrow type in which the decoder returns values of this Avro or Protobuf type."""
     names: tuple[str, ...] = ()
-    """For a type that has a name, such as an Avro record or enum, this has its full name, followed
-    by its aliases."""
+    """The full name and then the aliases of a named type, such as an Avro record or enum."""
     fields: tuple[VersionField, ...] = ()
-    """For an Avro record or a Protobuf message, this lists its fields. For an Avro union, it lists
-    the branches other than null."""
+    """The fields of an Avro record or a Protobuf message, or a union's branches other than null."""
     item: Shape | None = None
     symbols: tuple[str, ...] = ()
     default_symbol: str | None = None
