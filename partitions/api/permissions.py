@@ -172,8 +172,7 @@ PERMISSIONS: Final[Mapping[ApiKey, tuple[NeededPermission, ...]]] = {
     ApiKey.COMPACT_TOPIC: ((Op.ALTER_CONFIGS, Kind.TOPIC),),
     ApiKey.DESCRIBE_COMPACTION: ((Op.DESCRIBE_CONFIGS, Kind.TOPIC),),
 }
-"""This maps each API to the permissions that it may check. Not all of them are needed for every
-request:
+"""The permissions that each API may check. Not every request needs all of them:
 
 - Lists omit the topics and groups that the client may not describe.
 - CreateTopics, ListGroups and the APIs for settings require the permission on the cluster or on the

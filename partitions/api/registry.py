@@ -90,32 +90,28 @@ from raftlog.timeouts import Timeouts
 S = TypeVar("S")
 Q = TypeVar("Q", bound=wire.Request[wire.Response])
 Handler = Callable[[RequestContext, Any], Answer[Any]]
-"""This is the type of an API handler whose first argument, the broker's services, is already bound.
-The types of its request and response depend on the API."""
+"""A handler bound to its services. The types of its request and response depend on the API."""
 
 
 class ServedApi(NamedTuple, Generic[S]):
-    """This describes one Kafka API that the broker serves: its key, its range of versions (`first`
-    to `last`), and its handler. `S` is the type of the handler's first argument, which holds the
-    parts of the broker that it may use."""
+    """An API with its versions (`first` to `last`) and its handler, whose services are `S`."""
 
     key: ApiKey
     first: int
     last: int
     handle: Callable[[S, RequestContext, Any], Answer[Any]]
     refuse: Callable[[RequestContext, Any, KafkaError], Any]
-    """This builds a response in which everything that the request names has the given error."""
+    """Builds a response in which everything that the request names has the given error."""
     advertised_first: int | None = None
-    """This is the lowest version of the API that ApiVersions advertises, or None if that is simply
-    the lowest version that the broker serves."""
+    """The lowest version that ApiVersions lists, if it differs from `first`."""
     overlaps: bool = False
-    """If true, a connection's requests of this API may be pipelined: one is handled while earlier
-    ones still wait for their responses. That is safe because they are appended to the logs in
-    order. Other requests wait for all earlier ones of their connection."""
+    """Whether a request is handled while earlier ones of its connection await their responses. That
+    is safe because they are appended to the logs in order. Other requests wait for all earlier
+    ones."""
 
     @property
     def advertised(self) -> api_versions.VersionRange:
-        """Return the range of versions that ApiVersions lists for this API."""
+        """The range of versions that ApiVersions lists."""
         first = self.first if self.advertised_first is None else self.advertised_first
         return api_versions.VersionRange(int(self.key), first, self.last)
 
@@ -123,8 +119,10 @@ class ServedApi(NamedTuple, Generic[S]):
 def _refuse(
     context: RequestContext, request: wire.Request[wire.Response], error: KafkaError
 ) -> Any:
-    """Build a response with a top-level error code, and the message if there is a field for it. An
-    API with errors for each item, or other required fields, has its own function instead."""
+    """Build a response with a top-level error code, and the message if it has a field for it.
+
+    An API with errors for each item, or other required fields, has its own function instead.
+    """
     make: Callable[..., wire.Response] = request.RESPONSE
     if "error_message" in request.RESPONSE.__slots__:
         return make(error_code=error.code.value, error_message=error.message)
@@ -140,8 +138,7 @@ def _api(
     advertised_first: int | None = None,
     overlaps: bool = False,
 ) -> ServedApi[S]:
-    """Build a `ServedApi`, so that the type checker verifies that `handle` and `refuse` have the
-    same request and response types."""
+    """Build a `ServedApi`, letting mypy check that `handle` and `refuse` agree in their types."""
     return ServedApi(key, first, last, handle, refuse, advertised_first, overlaps)
 
 
@@ -352,7 +349,7 @@ READS = frozenset(
     for key, api in BY_KEY.items()
     if api.key.name.startswith(("DESCRIBE_", "LIST_")) or api.key.name.endswith("_DESCRIBE")
 ) | {ApiKey.FETCH, ApiKey.OFFSET_FETCH, ApiKey.OFFSET_FOR_LEADER_EPOCH, ApiKey.API_VERSIONS}
-"""These APIs only read, and never write to a Raft log.
+"""The APIs that never write to a Raft log.
 
 If their handler raises an unexpected exception, the client gets an error response. For other APIs
 the connection is closed instead, because the client could take an error to mean that nothing was
@@ -361,15 +358,13 @@ written.
 
 
 def bind(apis: list[ServedApi[S]], services: S) -> dict[int, Handler]:
-    """Return the handlers of `apis` by API key, each with `services` bound as its first argument.
-    Bound methods are used because they are fast to call."""
+    """Return the handlers by API key, bound to `services` as methods, which are fast to call."""
     return {int(api.key): MethodType(api.handle, services) for api in apis}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SessionServices:
-    """This bundles the parts of the broker that the code serving a client connection uses: the API
-    handlers, authentication, quotas and memory limits."""
+    """The parts of the broker that a client's connection uses."""
 
     reactor: Reactor
     timeouts: Timeouts
@@ -379,8 +374,6 @@ class SessionServices:
     client_traffic: ClientTraffic
     response_budget: ByteBudget
     disk_backlog: WriteBacklog
-    """This reports whether the broker's disk has fallen behind with writes. While it has,
-    connections do not read Produce requests."""
+    """Whether the disk is behind with writes. While it is, connections read no Produce requests."""
     disconnected: Callable[[int], None]
-    """Call this with the id of a closed connection, to release the state that handlers keep for
-    it."""
+    """Releases what the handlers keep for a closed connection, given its id."""

@@ -39,8 +39,7 @@ A topic's setting that has its default value counts only as a quarter, because t
 object for it in memory. That allows about 4,000 topics, which briefly take 30 MB.
 """
 _OWN_COMMANDS = ("quorate-copy", "quorate-cli")
-"""These are the client ids of quorate's command-line tools, for which DescribeConfigs reports
-`import.source` as set on the topic itself.
+"""Client ids of our tools, which see `import.source` as set on the topic itself.
 
 That setting marks a topic that is being filled as a copy of another. The tools of the earlier
 release 857b1237 do not recognize their copy if the setting is reported with another source.
@@ -78,9 +77,7 @@ def handle(
 
 
 class _Shown(dict[ConfigEntry, schema.DescribeConfigsResourceResult]):
-    """This dict caches the DescribeConfigs result of each setting, and builds it at the first
-    lookup. Topics that have the same value for a setting thus share one result object, which saves
-    memory."""
+    """Each setting's result, built at its first lookup and shared among topics to save memory."""
 
     def __init__(self, synonyms: bool, documentation: bool) -> None:
         super().__init__()
@@ -192,7 +189,7 @@ _OWNERS: Mapping[int, Callable[[str], Resource]] = {
     ResourceKind.CLIENT_METRICS: lambda _: CLUSTER,
     ResourceKind.GROUP: group_resource,
 }
-"""This maps each type of configuration resource to the resource whose ACLs protect it."""
+"""For each kind of configuration resource, the resource whose ACLs protect it."""
 
 
 def _result(

@@ -34,20 +34,17 @@ UNCLEAN_REFUSED = (
 
 
 class _Election(NamedTuple):
-    """This holds one partition's planned leadership transfer, and the part of the response that
-    gets its result."""
+    """One partition's planned leadership transfer, and its part of the response."""
 
     answer: schema.PartitionResult
     group: int
     before: int
-    """This is the id of the broker that leads the partition before the transfer."""
+    """The broker that leads before the transfer."""
     preferred: int
 
 
 class _Transfers(Gather[schema.ElectLeadersResponse]):
-    """This is the pending response to an ElectLeaders request. It asks the partitions' current
-    leaders to transfer their leadership, and waits until this broker learns who leads
-    afterwards."""
+    """A pending response that asks the leaders to hand over, and waits to learn who leads then."""
 
     __slots__ = ("_begun", "_context", "_leaders", "_services")
 
@@ -56,8 +53,7 @@ class _Transfers(Gather[schema.ElectLeadersResponse]):
         self._context = context
         self._services = services
         self._begun: dict[int, tuple[_Election, int]] = {}
-        """This has the leadership transfers in progress, keyed by the id of the partition's Raft
-        group. Each comes with its deadline in microseconds."""
+        """Transfers in progress, each with its deadline in microseconds, by Raft group."""
         self._leaders = LeaderWatch(services.reactor, services.partitions)
 
     def ask(self, leader: int, elections: list[_Election]) -> None:
@@ -141,9 +137,10 @@ def _timeout_us(timeout_ms: int) -> int:
 
 
 class _ElectionRequest:
-    """This works through the partitions of one ElectLeaders request. Each either gets its result
-    at once (no election is needed or possible), or needs a leadership transfer, which `start`
-    begins."""
+    """Sorts a request's partitions into those with an immediate result and those to transfer.
+
+    The result is immediate if no election is needed or possible. `start` begins the transfers.
+    """
 
     def __init__(self, services: AdminServices, kind: int) -> None:
         self._services = services

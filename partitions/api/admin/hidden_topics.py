@@ -10,8 +10,7 @@ from partitions.security import Operation, topic_resource
 
 
 class TopicFilter:
-    """This decides which topic names one request may see. It asks the authorizer once for each
-    topic."""
+    """Decides which topic names one request may see, asking the authorizer once for each."""
 
     def __init__(self, services: AdminServices, context: RequestContext) -> None:
         self._services = services

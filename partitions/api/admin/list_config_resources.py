@@ -17,8 +17,7 @@ from partitions.wire import list_config_resources as schema
 
 
 class ResourceKind(IntEnum):
-    """These are the types of resources that have settings, numbered as in Kafka's
-    `ConfigResource.Type`."""
+    """The types of resources that have settings, numbered as in Kafka's `ConfigResource.Type`."""
 
     TOPIC = 2
     BROKER = 4

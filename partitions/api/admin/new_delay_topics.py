@@ -59,8 +59,7 @@ def require_permissions(
 
 
 class NewDelayTopics:
-    """This checks that a topic is empty before it is turned into a delay topic (one that holds
-    records until they are due).
+    """Checks that a topic is empty before it becomes a delay topic.
 
     It asks the leaders of the topic's partitions, and also answers that question when other brokers
     ask this one.

@@ -16,8 +16,7 @@ from partitions.api.framework.services import BaseServices, Configs, ControllerR
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AdminServices(BaseServices):
-    """This gives administration handlers access to the controller, and to this broker's replicas
-    and settings."""
+    """What admin handlers may use: the controller, and this broker's replicas and settings."""
 
     node_id: int
     cluster_id: str
@@ -28,7 +27,7 @@ class AdminServices(BaseServices):
     configs: Configs
     new_delay_topics: NewDelayTopics
     log_directory: str
-    """This is the absolute path that DescribeLogDirs reports as the broker's only log directory."""
+    """The absolute path that DescribeLogDirs reports as the broker's only log directory."""
     store_view: Callable[[], StoreQuorumView | None]
     client_traffic: ClientTraffic
     listing_queue: ResponseQueue = field(default_factory=ResponseQueue)

@@ -19,9 +19,7 @@ UNKNOWN: Final = -1
 
 
 class StoreQuorumView(NamedTuple):
-    """This is what one broker knows about the Raft group that replicates quorate's built-in
-    key-value store: its leader, term, commit index and members. It is empty if the broker has no
-    replica of that group yet."""
+    """What this broker knows of the store's Raft group; empty if it has no replica of it yet."""
 
     leader: int | None = None
     term: int = 0
@@ -29,11 +27,9 @@ class StoreQuorumView(NamedTuple):
     voters: tuple[ReplicaId, ...] = ()
     learners: tuple[ReplicaId, ...] = ()
     serving: frozenset[ReplicaId] = frozenset()
-    """These members of the key-value store's Raft group are reachable from this broker, and have an
-    intact replica."""
+    """The members that this broker can reach, and whose replica is intact."""
     damage: str = ""
-    """This is the reason why this broker's replica of the built-in key-value store is out of
-    service, or empty if it works."""
+    """Why this broker's replica is out of service; empty if it works."""
 
 
 def response(view: StoreQuorumView, now_ms: int) -> schema.DescribeQuorumResponse:

@@ -37,8 +37,7 @@ _NUMBER = re.compile(r"0|[1-9][0-9]{0,8}")
 
 
 class _Translation(Gather[schema.DescribeConfigsResponse]):
-    """This waits for a ListStoredFolders or DescribeStoredTopic response, and converts it to a
-    DescribeConfigs response."""
+    """Awaits a ListStoredFolders or DescribeStoredTopic response, and turns it into settings."""
 
     typed: (
         list_stored_folders.ListStoredFoldersResponse

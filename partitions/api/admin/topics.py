@@ -1,5 +1,4 @@
-"""Handles CreateTopics (19), DeleteTopics (20) and CreatePartitions (37), on which the controller
-decides.
+"""Handles CreateTopics (19), DeleteTopics (20) and CreatePartitions (37) through the controller.
 
 Any broker accepts these requests. There is one result for each requested topic, in the same order,
 because some clients abort if one is missing or repeated. Invalid items (an unknown topic, a
@@ -88,8 +87,7 @@ def _check_create(
 
 
 def _creation(topic: create_topics.CreatableTopic) -> dict[str, Any]:
-    """Convert one topic of a CreateTopics request to the dict of arguments that is sent to the
-    controller."""
+    """Return the controller's arguments for creating `topic`."""
     configs: dict[str, str] = {}
     for config in topic.configs:
         if config.value is None:
@@ -105,8 +103,7 @@ def _creation(topic: create_topics.CreatableTopic) -> dict[str, Any]:
 
 
 def _assignments(topic: create_topics.CreatableTopic) -> list[list[int]]:
-    """Return the broker ids of each partition, in order. The request may list the partitions in any
-    order."""
+    """Return each partition's broker ids, by index. The request may list them in any order."""
     by_index = {a.partition_index: list(a.broker_ids) for a in topic.assignments}
     count = len(topic.assignments)
     if sorted(by_index) != list(range(count)):
@@ -124,9 +121,10 @@ def _show_created(
     values: Mapping[str, Any],
     given: Mapping[str, str],
 ) -> None:
-    """Write a new topic's id, number of partitions, replication factor and settings into `answer`,
-    its part of the CreateTopics response. `given` has the settings from the request, which the
-    cluster's metadata lacks if the request was `validate_only`."""
+    """Write a new topic's id, size, replication factor and settings into `answer`.
+
+    `given` has the request's settings, which the metadata lacks after `validate_only`.
+    """
     answer.topic_id = values.get("topic_id", NO_ID)
     resource = topic_resource(answer.name)
     if not services.access.is_allowed(context, Operation.DESCRIBE_CONFIGS, resource):
@@ -191,8 +189,7 @@ def _check_not_registry(services: AdminServices, topic: Topic) -> None:
 
 
 def _deletions(request: delete_topics.DeleteTopicsRequest) -> list[tuple[str | None, bytes]]:
-    """Return the name (or None) and the id (or zeros) of each topic to delete, whichever field the
-    request's version uses."""
+    """Return each topic's name (or None) and id (or zeros), in any version of the request."""
     by_name: list[tuple[str | None, bytes]] = [(name, NO_ID) for name in request.topic_names]
     return by_name + [(topic.name, topic.topic_id) for topic in request.topics]
 
@@ -200,8 +197,7 @@ def _deletions(request: delete_topics.DeleteTopicsRequest) -> list[tuple[str | N
 def _found(
     services: AdminServices, context: RequestContext, name: str | None, topic_id: bytes
 ) -> Topic:
-    """Return the topic to delete. Raise KafkaError if it does not exist, or if the client may not
-    delete it."""
+    """Return the topic to delete. Raise KafkaError if it is unknown or may not be deleted."""
     if (name is None) == (topic_id == NO_ID):
         raise KafkaError(ErrorCode.INVALID_REQUEST, "give either the topic's name or its id")
     image = services.image()

@@ -21,8 +21,7 @@ from partitions.wire import update_features as schema
 FEATURES_MAX = 100
 _CHANGEABLE = f"The only feature that can be changed is {LEVEL_FEATURE}"
 _UPGRADE_TYPES = (1, 2, 3)
-"""These are the valid values of `upgrade_type` in an UpdateFeatures request: upgrade, safe
-downgrade and unsafe downgrade."""
+"""Upgrade, safe downgrade and unsafe downgrade."""
 
 
 def handle(

@@ -73,19 +73,16 @@ def describe_each(
 
 @dataclass(frozen=True, slots=True)
 class Descriptions(Generic[G, D, R]):
-    """This handles the describe request for one kind of group: consumer, share or streams."""
+    """Handles the describe request for one kind of group: consumer, share or streams."""
 
     kind: type[G]
     empty: Callable[[], D]
     own_fields: Callable[[MetadataImage, G], D]
-    """This function builds a description with the members and the other fields that are specific to
-    the kind of group."""
+    """Builds a description with the members and the other fields specific to the kind of group."""
     response: Callable[[list[D]], R]
 
     def handle(self, services: GroupServices, context: RequestContext, request: _Request) -> R:
-        """Handle ConsumerGroupDescribe, ShareGroupDescribe or StreamsGroupDescribe. To see a group,
-        the client also needs the permission DESCRIBE on all topics that the group refers to by
-        name."""
+        """Describe the groups. Each also needs DESCRIBE on all topics that it refers to by name."""
 
         def describe(group_id: str) -> tuple[D, int]:
             group = services.groups.find(group_id).get(group_id, self.kind)

@@ -78,12 +78,11 @@ def refuse_faults(faults: dict[str, bool]) -> None:
 
 @dataclass(frozen=True, slots=True)
 class Heartbeats(Generic[R, A, H]):
-    """This is the logic that the handlers of ConsumerGroupHeartbeat, ShareGroupHeartbeat and
-    StreamsGroupHeartbeat share. There is one instance for each of the three requests."""
+    """The heartbeat logic that consumer, share and streams groups share; one instance for each."""
 
     kind: type[Assigned[R, A]]
     empty: Callable[[], H]
-    """This function creates a heartbeat response without an assignment."""
+    """Creates a response without an assignment."""
 
     def answer(
         self,

@@ -29,7 +29,7 @@ from partitions.wire import heartbeat as heartbeats
 from partitions.wire import join_group, leave_group, sync_group
 
 NAME_BYTES_MAX = 4096
-"""This limits the length of instance ids, protocol types and protocol names."""
+"""The limit for instance ids, protocol types and protocol names."""
 CLIENT_ID_CHARACTERS_MAX = 255
 """A group truncates its members' client ids to this length."""
 MEMBER_ID_REQUIRED_VERSION = 4
@@ -46,8 +46,10 @@ A = TypeVar("A")
 
 
 class VisibleTopics:
-    """This gives a group coordinator the cluster's topics, for handling one client's request. A
-    subscription by regular expression matches only the topics that this client may describe."""
+    """The cluster's topics, as a group coordinator sees them during one client's request.
+
+    A subscription by regular expression matches only the topics that this client may describe.
+    """
 
     def __init__(self, services: GroupServices, context: RequestContext) -> None:
         self._access = services.access
@@ -67,7 +69,7 @@ class VisibleTopics:
 
 
 class _Waiting(CancellablePending[R], Generic[A, R]):
-    """This is the pending response to a JoinGroup or SyncGroup, which the group completes later."""
+    """The pending response to a JoinGroup or SyncGroup, which the group completes later."""
 
     __slots__ = ("_coordinator", "_group_id", "_respond")
 
@@ -80,8 +82,7 @@ class _Waiting(CancellablePending[R], Generic[A, R]):
         self._respond = respond
 
     def answered(self, answer: A) -> None:
-        """Complete the pending JoinGroup or SyncGroup response with the coordinator's `answer`,
-        unless the client has disconnected."""
+        """Respond with the coordinator's `answer`, unless the client has disconnected."""
         if not self.done:
             self.resolve_with(lambda: self._respond(answer))
 

@@ -31,8 +31,7 @@ from partitions.wire import offset_commit as plain
 from partitions.wire import txn_offset_commit as txn
 
 TIMEOUT_US = 5_000_000
-"""This corresponds to Kafka's `offsets.commit.timeout.ms`. A commit that times out may still
-succeed."""
+"""Kafka's `offsets.commit.timeout.ms`. A commit that times out may still succeed."""
 UNKNOWN_GROUP_VERSION = 9
 """From this version, OffsetCommit returns GROUP_ID_NOT_FOUND for an unknown group."""
 MEMBER_EPOCH_VERSION = 9
@@ -45,8 +44,8 @@ TRANSACTION_TOPIC_ID_VERSION = 6
 """From this version, TxnOffsetCommit has topic ids, and the same errors as OffsetCommit
 (KIP-1319)."""
 INT64_MAX = 2**63 - 1
-"""This is the latest expiry time that can be stored with a committed offset. Clients that want to
-keep an offset for ever request a retention that would end even later."""
+"""The latest expiry time that can be stored. Clients that want to keep an offset for ever request a
+retention that would end even later."""
 
 _Part = plain.OffsetCommitRequestPartition | txn.TxnOffsetCommitRequestPartition
 _Result = plain.OffsetCommitResponsePartition | txn.TxnOffsetCommitResponsePartition
@@ -86,8 +85,7 @@ def has_partition(topic: Topic | None, partition: int) -> bool:
 
 
 class _Wanted:
-    """This collects the valid offsets of an OffsetCommit or TxnOffsetCommit request, and their
-    per-partition results in the response, which are completed once the offsets are written."""
+    """The valid offsets of an OffsetCommit or TxnOffsetCommit, and their results to fill in."""
 
     def __init__(
         self,
@@ -100,8 +98,7 @@ class _Wanted:
         self._context = context
         self.offsets: dict[TopicPartition, CommittedOffset] = {}
         self.answers: list[_Result] = []
-        """These are the response's entries for the partitions that passed validation. They all get
-        the same error code, that of the write to `__consumer_offsets`."""
+        """The valid partitions' results. All get the code of the write to `__consumer_offsets`."""
 
     def read(
         self,

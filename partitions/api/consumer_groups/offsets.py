@@ -50,9 +50,7 @@ what the broker knows, so that groups also start while there is no controller.""
 _Asked = fetching.OffsetFetchRequest | fetching.OffsetFetchRequestGroup
 _AskedTopic = fetching.OffsetFetchRequestTopic | fetching.OffsetFetchRequestTopics
 _Result = fetching.OffsetFetchResponse | fetching.OffsetFetchResponseGroup
-"""This is the object that receives one group's offsets in an OffsetFetch response. From version 8
-it is an entry of the response's `groups`; earlier versions serve one group, and use the response
-itself."""
+"""Where one group's offsets go: an entry of `groups` from version 8, before that the response."""
 P = TypeVar("P", fetching.OffsetFetchResponsePartition, fetching.OffsetFetchResponsePartitions)
 _NOTHING = CommittedOffset(NO_OFFSET, -1, "", -1)
 
@@ -61,7 +59,7 @@ _NOTHING = CommittedOffset(NO_OFFSET, -1, "", -1)
 
 
 class _Topic(NamedTuple):
-    """This lists the partitions of one topic whose committed offsets are requested."""
+    """The partitions of one topic whose committed offsets are requested."""
 
     name: str
     topic_id: bytes
@@ -70,15 +68,15 @@ class _Topic(NamedTuple):
 
 
 class _GroupFetch(NamedTuple):
-    """This serves one consumer group's part of an OffsetFetch, in any version."""
+    """One group's part of an OffsetFetch, in any version."""
 
     services: GroupServices
     context: RequestContext
     asked: _Asked
     result: _Result
     stable: bool
-    """This is the request's `require_stable`. If it is true, a partition whose offset has been
-    committed in a transaction that is still open gets UNSTABLE_OFFSET_COMMIT (KIP-447)."""
+    """The request's `require_stable`: an offset that was committed in a transaction that is still
+    open gets UNSTABLE_OFFSET_COMMIT (KIP-447)."""
 
     def start(self, gather: Gather[fetching.OffsetFetchResponse]) -> None:
         """Start to fill in the group's part of the response, and make `gather` wait for it."""

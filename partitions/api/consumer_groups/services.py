@@ -15,11 +15,11 @@ from partitions.coordinators.transactions.admission import TransactionAdmission
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class GroupServices(BaseServices):
-    """This gives the handlers of group APIs access to this broker's group coordinators."""
+    """What the handlers of group APIs may use, above all this broker's group coordinators."""
 
     groups: GroupCoordinators
     catch_up: CatchUp
-    """This brings the broker's metadata up to date. Call it before any decision that depends on the
+    """Brings the broker's metadata up to date. Call it before any decision that depends on the
     metadata and is stored permanently."""
     is_metadata_behind: Callable[[], bool]
     admission: TransactionAdmission

@@ -13,9 +13,7 @@ from partitions.api.framework.leader_calls import BATCH_BYTES_MAX
 
 
 class DelayTopicRules:
-    """This combines the settings of a delay topic (one that holds records until they are due) with
-    those of the target topics to which it delivers them. A deleted target topic adds no
-    restrictions."""
+    """Combines a delay topic's settings with its targets'. A deleted target restricts nothing."""
 
     def __init__(
         self, image: Callable[[], MetadataImage], layers: Callable[[], BrokerLayers]

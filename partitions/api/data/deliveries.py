@@ -1,5 +1,4 @@
-"""Delivers the records of a delay topic to its target topic when they are due: checks them against
-the target's rules, and appends them there.
+"""Checks the due records of a delay topic against its target's rules, and appends them there.
 
 The delay topic's leader makes this call to the target's leader:
 
@@ -50,9 +49,8 @@ OPERATION: Final = "deliver"
 TIMEOUT_US: Final = 3_000_000
 _NULL_KEY: Final = b"\x01"
 _RECORD: Final = "the record"
-"""The message that explains why a target topic refuses a delayed record begins with these words.
-Unlike a producer's error, it gives no index within the batch, because the batch that was checked is
-not kept."""
+"""The start of the reason why a target refuses a record. Unlike a producer's error, it has no
+index, because the batch that was checked is not kept."""
 _NO_CONNECTION: Final = -1
 _EMPTY_BODY: Final = b"\x01\x01\x00"
 _BEFORE_APPEND: Final = (
@@ -60,15 +58,15 @@ _BEFORE_APPEND: Final = (
     ErrorCode.NOT_ENOUGH_REPLICAS,
     ErrorCode.POLICY_VIOLATION,
 )
-"""If a delivery of delayed records fails with one of these errors, the target topic's leader has
-certainly appended none of its batches."""
+"""Errors after which the target's leader has certainly appended none of the batches."""
 
 
 class DelayedDeliveries:
-    """This moves the records of delay topics, once they are due, to the target topics for which
-    they are meant. It sends the records of this broker's delay topics to the targets' leaders, and
-    appends those that arrive for partitions that this broker leads. It implements
-    `partitions.delays.targets.Targets`."""
+    """Both sides of a delivery; implements `partitions.delays.targets.Targets`.
+
+    It sends the due records of this broker's delay topics to the targets' leaders, and appends
+    those that arrive for partitions that this broker leads.
+    """
 
     def __init__(
         self,
@@ -246,12 +244,10 @@ class DelayedDeliveries:
 
 
 def _reply_as_leader(replica: Replica, reply: Reply, result: Sequence[int] | KafkaError) -> None:
-    """Send `result` to `reply` once a majority has confirmed that `replica` still leads, or else
-    send NOT_LEADER_OR_FOLLOWER.
+    """Reply with `result` if a majority confirms that `replica` leads, or else with an error.
 
-    This is used when the leader of a delay topic (which delivers its records to this partition when
-    they are due) sends no records, and only asks for the last sequence number that has arrived. A
-    deposed leader could report a number that is too low.
+    A probe has no records to commit, and only asks for the last sequence number. A deposed leader
+    could report one that is too low.
     """
     deposed = KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER, "its leader has changed")
     replica.confirm(lambda leads: reply(result if leads else deposed))
@@ -262,8 +258,10 @@ def _bytes_max(config: TopicConfig) -> int:
 
 
 def _reason(body: bytes, config: TopicConfig, now_ms: int) -> str:
-    """Return why a delay topic's target topic, whose settings are `config`, would refuse the record
-    `body`, or "" if it would accept it. Schemas and size are checked elsewhere."""
+    """Return why a target with `config` would refuse the record, or "" if it would not.
+
+    Schemas and size are checked elsewhere.
+    """
     if config.compacts and body.startswith(_NULL_KEY):
         return f"{_RECORD} {NO_KEY}"
     if config.kind is DELAY_TOPIC:

@@ -35,8 +35,7 @@ def handle(
 
 
 class _Listing:
-    """This builds the per-partition results of one DescribeProducers request, and limits the total
-    number of producers that they list."""
+    """Builds the results of one request, and limits the total number of producers in them."""
 
     def __init__(self, services: DataServices, context: RequestContext) -> None:
         self._services = services

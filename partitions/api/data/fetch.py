@@ -1,5 +1,4 @@
-"""Handles Fetch (1), which returns committed batches as they are stored in the log, at once or when
-there are enough.
+"""Handles Fetch (1): returns committed batches as stored, at once or when there are enough.
 
 A long poll keeps only the list of its partitions, not their records. When the high watermark of one
 moves, the poll reads again, at most once per iteration of the event loop. That list takes tens of
@@ -26,8 +25,7 @@ from partitions.wire import fetch as schema
 def handle(
     services: DataServices, context: RequestContext, request: schema.FetchRequest
 ) -> Answer[schema.FetchResponse]:
-    """Handle Fetch. Respond at once if there are enough records or an error, and otherwise start a
-    long poll.
+    """Respond at once if there are enough records or an error; otherwise start a long poll.
 
     There is no long poll either if `max_wait` or `min_bytes` is 0, the client is over its quota, or
     the memory limit for long polls is reached.
@@ -85,8 +83,7 @@ def _check(services: DataServices, request: schema.FetchRequest) -> None:
 
 
 def _check_each_once(request: schema.FetchRequest, asked: int) -> None:
-    """Raise INVALID_REQUEST if the Fetch names a partition twice, since a long poll would keep a
-    watch in memory for every duplicate. `asked` is the number of partitions in the request."""
+    """Refuse a Fetch that repeats a partition: a long poll would keep a watch for each repeat."""
     distinct = {
         (topic.topic, topic.topic_id, part.partition)
         for topic in request.topics
@@ -99,8 +96,10 @@ def _check_each_once(request: schema.FetchRequest, asked: int) -> None:
 def refuse(
     context: RequestContext, request: schema.FetchRequest, error: KafkaError
 ) -> schema.FetchResponse:
-    """Build a response with this error at the top level (from version 7) and, for older clients, in
-    every partition. An error of the fetch session comes without partitions."""
+    """Put the error at the top level (from version 7) and, for older clients, in each partition.
+
+    An error of the fetch session comes without partitions.
+    """
     if error.code in fetch_sessions.ERRORS:
         return schema.FetchResponse(error_code=error.code.value)
     return schema.FetchResponse(

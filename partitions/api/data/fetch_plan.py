@@ -1,5 +1,4 @@
-"""Looks up the replicas and permissions for a Fetch request once, so that a long poll can read the
-requested partitions (called targets here) repeatedly.
+"""Resolves a Fetch once, so that a long poll can read its partitions ("targets") repeatedly.
 
 Partitions are read in the order of the request. Clients vary that order, so that one large
 partition cannot use up the response's byte limit every time (KIP-74). They cannot do so within a
@@ -55,7 +54,7 @@ STORAGE_ERROR_VERSION = 6
 """Clients before this version of Fetch do not know KAFKA_STORAGE_ERROR, and would give up. As in
 Kafka, they get a retriable error instead."""
 RACK_CHARACTERS_MAX = 255
-"""This is the longest valid `broker.rack`, so a consumer's longer `rack_id` matches no replica."""
+"""The length of the longest valid `broker.rack`. A longer `rack_id` matches no replica."""
 READ_BYTES_MAX = 4 * 1024 * 1024
 """A Fetch response has at most this many bytes of one partition, unless `min_bytes` is larger.
 
@@ -96,14 +95,14 @@ _NOT_READ = (
 
 
 class _NoTurn(Exception):
-    """The broker has read as many bytes as it may in one iteration of the event loop, so this read
-    has to wait for a later iteration."""
+    """The read budget is used up, so the read must wait for a later iteration of the event loop."""
 
 
 class FetchPlan:
-    """This holds a Fetch request whose replicas and permissions have been looked up. A long poll
-    can read the requested partitions from it repeatedly, without keeping the request's bytes in
-    memory."""
+    """A Fetch whose replicas and permissions have been looked up.
+
+    A long poll can read it repeatedly, without keeping the request's bytes in memory.
+    """
 
     __slots__ = (
         "_context",
@@ -138,8 +137,7 @@ class FetchPlan:
         self._read_bytes_max = max(READ_BYTES_MAX, request.min_bytes)
         self.targets: list[FetchTarget] = []
         self._shape: list[tuple[str, bytes, int]] = []
-        """This lists each topic of the Fetch as its name, its id and its number of requested
-        partitions, in the order of the request. The response is grouped by it."""
+        """Each topic's name, id and number of partitions, in order, for grouping the response."""
         self._session = session
         if session is None:
             for wanted in request.topics:
@@ -192,13 +190,14 @@ class FetchPlan:
             target.replica, target.error = None, error.with_traceback(None)
 
     def watch(self, changed: Callable[[], None]) -> list[Callable[[], None]]:
-        """Call `changed` once, when the high watermark or the leader of a requested partition
-        changes. Return the functions that cancel the watches."""
+        """Call `changed` once, when a partition's high watermark or leader changes.
+
+        Return the functions that cancel the watches.
+        """
         return [each.replica.watch(changed) for each in self.targets if each.replica is not None]
 
     def refresh(self) -> None:
-        """Look up the replicas and check the client's permissions again, before a long poll reads
-        its partitions once more.
+        """Look up the replicas and check the permissions again, before a long poll reads again.
 
         Since the poll began, a partition's leadership may have moved away, or returned with a newer
         leader epoch than the client knows. The client may also have lost the permission to read.
@@ -220,9 +219,10 @@ class FetchPlan:
             target.replica, target.error = None, error.with_traceback(None)
 
     def doubtful(self, now_us: int) -> list[Replica]:
-        """Return this broker's leader replicas among the Fetch's partitions that have not heard
-        from a majority lately. They may have been deposed, so their leadership must be confirmed
-        before the Fetch responds."""
+        """Return the leader replicas that have not heard from a majority lately.
+
+        They may have been deposed, so their leadership must be confirmed before the response.
+        """
         unheard = self._services.partitions.unheard(self._led(), now_us)
         if not unheard:
             return []
@@ -235,15 +235,14 @@ class FetchPlan:
                 yield target.replica.group
 
     def refuse(self, groups: set[int]) -> None:
-        """Give an error to the Fetch's partitions whose Raft group ids are in `groups`, because no
-        majority has confirmed that this broker still leads them."""
+        """Fail the partitions of these Raft groups, whose leadership no majority has confirmed."""
         for target in self.targets:
             if target.replica is not None and target.replica.group in groups:
                 target.replica, target.error = None, not_confirmed()
 
     @property
     def idle(self) -> bool:
-        """Return whether the Fetch would find no records and no errors in any of its partitions.
+        """Whether a read would find no records and no errors.
 
         That is the usual case for a consumer that has caught up, so the handler checks it first,
         and then starts a long poll without reading.
@@ -259,8 +258,7 @@ class FetchPlan:
         return True
 
     def linger_us(self) -> int:
-        """Return how many microseconds to delay a Fetch that has found only a few records, so that
-        it collects more; 0 means no delay.
+        """Return how long to delay a Fetch that would find few records, to collect more; or 0.
 
         Without a fetch session, each request and each response names all partitions. A consumer of
         hundreds of partitions with little traffic would fetch again at once, and so keep the event
@@ -328,8 +326,10 @@ class FetchPlan:
         return reading
 
     def with_backlog(self, answers: list[_Part], total: int) -> int:
-        """Return the number of bytes to compare with the Fetch's `min_bytes`: the `total` bytes in
-        `answers`, plus the unused `max_bytes` of each partition that has more records to read.
+        """Return the number of bytes that count towards `min_bytes`.
+
+        It is the `total` bytes in `answers`, plus the unused `max_bytes` of each partition that has
+        more records to read.
 
         A read may stop early: at the end of a file, after many batches, or before a batch that does
         not fit. Waiting would not make such a read any longer, so the partition counts with its
@@ -346,11 +346,10 @@ class FetchPlan:
         return total
 
     def read_again(self, at: int, total: int, held: int, end: int = _NO_END) -> _Part:
-        """Read the Fetch's partition with index `at` after a wait, up to the offset `end`. Raise
-        WouldBlock if it has to wait again.
+        """Read target `at` after a wait, up to the offset `end`. May raise WouldBlock again.
 
-        The response has `total` bytes so far, of which `held` are already counted against the
-        broker's memory limit for unsent responses.
+        The response has `total` bytes so far, of which `held` are already counted in
+        `response_budget`.
         """
         target = self.targets[at]
         if target.error is None:
@@ -362,28 +361,26 @@ class FetchPlan:
         return self._read_target(target, bytes_left, not total and available > 0, end)
 
     def is_urgent(self, at: int, answer: _Part) -> bool:
-        """Return whether the Fetch must respond without waiting for `min_bytes`, because the result
-        of the partition with index `at` has an error, a preferred read replica or a diverging
-        epoch."""
+        """Return whether the result of target `at` must be sent without waiting for `min_bytes`."""
         moved = answer.diverging_epoch is not None or self.targets[at].elsewhere is not None
         return bool(answer.error_code) or moved
 
     def end_of(self, at: int) -> int:
-        """Return the offset up to which the Fetch's partition with index `at` can be read now."""
+        """Return the offset up to which target `at` can be read now."""
         replica = self.targets[at].replica
         return _NO_END if replica is None else readable_end(replica, self.isolation)
 
     def _available(self, held: int) -> int:
-        """Return how many bytes this Fetch response may have, under the client's quota and the
-        broker's memory limit for unsent responses. `held` bytes of the response are already counted
-        against that limit."""
+        """Return how many bytes the response may have under the quota and `response_budget`.
+
+        `held` bytes of it are already counted in that budget.
+        """
         available = self._services.response_budget.available(self.address) + held
         allowed = self.quota_bytes()
         return available if allowed is None else min(available, allowed)
 
     def quota_bytes(self) -> int | None:
-        """Return how many bytes the client's quota allows in one response: 0 while it is exceeded,
-        and None without a quota."""
+        """Return the bytes that the quota allows in a response: 0 if exceeded, None if unset."""
         services, context = self._services, self._context
         if not services.quotas.active:
             return None
@@ -393,10 +390,10 @@ class FetchPlan:
     def _read_target(
         self, target: FetchTarget, bytes_left: int, first: bool, until: int | None = None
     ) -> _Part:
-        """Read one partition of the Fetch, and return its result.
+        """Read one partition, and return its result.
 
-        Raise `_NoTurn` if the broker has read too much in this iteration of the event loop. That
-        limit does not apply if `until` is given, which is the offset to read up to.
+        Raise `_NoTurn` if the read budget is used up. The budget does not apply if `until`, the
+        offset to read up to, is given.
         """
         replica = target.replica
         if target.error is not None:
@@ -474,8 +471,7 @@ class FetchPlan:
         ]
 
     def _diverged(self, target: FetchTarget, replica: Replica) -> _Part | None:
-        """Return a result with `diverging_epoch` if the consumer's last batch is not in this log
-        (KIP-595), and otherwise None."""
+        """Return a result with `diverging_epoch` if the consumer's log has diverged (KIP-595)."""
         if replica.is_leader and target.last_epoch > replica.leader_epoch:
             text = f"last_fetched_epoch {target.last_epoch} has not begun"
             raise KafkaError(ErrorCode.OFFSET_OUT_OF_RANGE, text)
@@ -488,8 +484,7 @@ class FetchPlan:
         return answer
 
     def failed(self, target: FetchTarget, error: KafkaError) -> _Part:
-        """Build one partition's part of the Fetch response for `error`. It names the current leader
-        if the client can use that to retry at the right broker (KIP-951)."""
+        """Build the partition's result for `error`, naming the leader if that helps (KIP-951)."""
         code = error.code
         if code is ErrorCode.KAFKA_STORAGE_ERROR:
             if self._context.api_version < STORAGE_ERROR_VERSION:
@@ -512,8 +507,7 @@ class FetchPlan:
         return answer
 
     def body(self, answers: list[_Part]) -> schema.FetchResponse:
-        """Build the response from the partitions' results, in the order of the request. In a fetch
-        session, unchanged partitions are left out."""
+        """Build the response in the order of the request. A session omits unchanged partitions."""
         session, topics, position = self._session, [], 0
         usage = self._context.usage
         if session is not None:
@@ -546,8 +540,7 @@ class FetchPlan:
         )
 
     def _endpoints(self, answers: list[_Part]) -> list[schema.NodeEndpoint]:
-        """Return the addresses of the brokers that `answers`, the per-partition results of a Fetch,
-        report as current leaders (KIP-951)."""
+        """Return the addresses of the leaders that `answers` name (KIP-951)."""
         nodes: dict[int, None] = {}
         for answer in answers:
             if answer.current_leader is not None:
@@ -559,8 +552,9 @@ class FetchPlan:
 
 
 class Reading:
-    """This finishes reading a Fetch (`FetchPlan.read`) in which some partitions have to wait. The
-    records read so far count against the broker's memory limit for unsent responses.
+    """The rest of a `FetchPlan.read` in which some partitions have to wait.
+
+    The records read so far count against `response_budget`, the limit for unsent responses.
 
     Each waiting partition first gets an empty result, so the response can be sent at any time. Its
     replica is looked up again before it is read, because it may have moved or been deleted. Records
@@ -589,17 +583,12 @@ class Reading:
         self._plan = plan
         self._answers, self._total, self._failed = result
         self._left: deque[int] = deque()
-        """These are the indexes of the Fetch's partitions that are to be read in a later iteration
-        of the event loop."""
+        """Indexes into the plan's targets, as in the next three collections."""
         self._waiting: dict[int, int] = {}
-        """This maps the index of each partition that waits for a disk read to that partition's
-        `max_bytes`."""
+        """The value is the target's `max_bytes`."""
         self._skipped: list[int] = []
-        """These are the indexes of the Fetch's partitions whose disk reads are not started, because
-        enough other reads are pending. They are read only if those do not bring `min_bytes`."""
+        """Disk reads that are not started, because enough others are pending."""
         self._remote: dict[int, RemoteWouldBlock] = {}
-        """This maps the index of each partition that waits for data from the object store to its
-        pending read."""
         self._overdue: set[int] = set()
         self._held = 0
         self._min_bytes = 1
@@ -609,8 +598,7 @@ class Reading:
         self._done: Callable[[Result[_Part]], None] | None = None
 
     def postpone(self, targets: Iterable[tuple[int, WouldBlock | None]]) -> None:
-        """Queue the partitions of the Fetch that could not be read at once, each given by its
-        index.
+        """Queue the targets that could not be read at once, given by their indexes.
 
         One that comes with a `WouldBlock` waits for that I/O. One that comes with None waits for a
         later iteration of the event loop.
@@ -627,20 +615,20 @@ class Reading:
                 self._wait(at, blocked, self._plan.end_of(at))
 
     def start(self, min_bytes: int, address: str, done: Callable[[Result[_Part]], None]) -> None:
-        """Start to read the Fetch's remaining partitions. Call `done` with the results when all are
-        read, or soon after the response has `min_bytes`."""
+        """Read the remaining partitions, and call `done` with the results.
+
+        That happens when all are read, or soon after the response has `min_bytes`.
+        """
         self._min_bytes, self._address, self._done = min_bytes, address, done
         self._go_on()
 
     def hurry(self) -> None:
-        """Make this unfinished Fetch respond as soon as it has any record, by lowering its
-        `min_bytes` to 1. Call this when the Fetch's `max_wait` has passed."""
+        """Respond as soon as there is any record. Call this when `max_wait` has passed."""
         self._min_bytes = 1
         self._go_on()
 
     def look_again(self) -> None:
-        """Queue another read of the Fetch's partitions that had no records, since they may have
-        some now."""
+        """Queue another read of the partitions that had no records, as they may have some now."""
         busy = {*self._left, *self._waiting, *self._skipped, *self._remote}
         for at, answer in enumerate(self._answers):
             if not answer.records and at not in busy:
@@ -648,8 +636,7 @@ class Reading:
         self._go_on()
 
     def cancel(self) -> None:
-        """Stop reading the Fetch's partitions, and release the memory that was reserved for the
-        response. The callback given to `start` is not called any more."""
+        """Stop reading and release the response's memory, without calling `done`."""
         self._done, self._answers = None, []
         if self._timer is not None:
             self._timer.cancel()
@@ -659,7 +646,7 @@ class Reading:
         self._services.response_budget.release(held, self._address)
 
     def _wait(self, at: int, blocked: WouldBlock, end: int) -> None:
-        """Read the partition with index `at` again once the I/O that `blocked` stands for is done.
+        """Read target `at` again once the I/O that `blocked` stands for is done.
 
         The retry reads only up to the same offset `end`; otherwise it might chase a growing
         partition for ever.

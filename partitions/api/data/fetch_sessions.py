@@ -1,5 +1,4 @@
-"""Implements fetch sessions (KIP-227), with which clients of many partitions send and receive only
-what has changed.
+"""Fetch sessions (KIP-227), in which a client and the broker exchange only what has changed.
 
 A session holds a client's partitions, and what the last responses reported about them. A request
 names the partitions to add, change or remove, and a response omits those with nothing new. After an
@@ -24,29 +23,28 @@ FIRST_EPOCH, FINAL_EPOCH = 0, -1
 client's old session."""
 EPOCH_MAX: Final = 2**31 - 1
 EVICTED_AFTER_US: Final = 120_000_000
-"""A fetch session that has been unused for this long may be evicted to make room for a new one, as
-in Kafka."""
+"""The idle time after which a session may be evicted for a new one, as in Kafka."""
 PARTITIONS_MAX: Final = 50_000
-"""All fetch sessions of a broker together hold at most this many partitions. That takes 28 MB of
-memory, or twice as much if each partition belongs to another topic with a long name."""
+"""The limit for all sessions of a broker together. That many partitions take 28 MB, or twice as
+much if each belongs to another topic with a long name."""
 
 _Key = tuple[str, bytes]
-"""This is the key of a topic within a fetch session: its name and its id. Older versions of Fetch
-fill in only the name, and newer ones (from `TOPIC_ID_VERSION`) only the id."""
+"""A topic's name and id. Requests have only the name before `TOPIC_ID_VERSION`, then only the
+id."""
 
 
 class FetchSession:
-    """This is one fetch session, which only the connection that opened it may use."""
+    """One fetch session, which only the connection that opened it may use."""
 
     def __init__(self, number: int, context: RequestContext) -> None:
         self.id = number
         self.connection = context.connection_id
         self.by_id = context.api_version >= TOPIC_ID_VERSION
         self.epoch = 1
-        """The client's next request must have this session epoch."""
+        """The epoch that the client's next request must have."""
         self.used_us = context.received_us
         self.size = 0
-        """This is the number of partitions in the fetch session, over all its topics."""
+        """The number of partitions, over all topics."""
         self.topics: dict[_Key, dict[int, FetchTarget]] = {}
 
     def update(self, request: schema.FetchRequest) -> None:
@@ -71,15 +69,15 @@ class FetchSession:
 
 
 class FetchSessions:
-    """This is the broker's cache of fetch sessions, limited in sessions and in partitions."""
+    """The broker's cache of fetch sessions, limited in sessions and in partitions."""
 
     def __init__(self, reactor: Reactor, settings: ApiSettings) -> None:
         self._reactor = reactor
         self._settings = settings
         self._sessions: dict[int, FetchSession] = {}
-        """The sessions are keyed by id, and ordered from the least to the most recently used."""
+        """By id, the least recently used first."""
         self.partitions = 0
-        """This is the total number of partitions in all fetch sessions of the broker."""
+        """The total over all sessions."""
 
     def __len__(self) -> int:
         return len(self._sessions)
@@ -118,8 +116,7 @@ class FetchSessions:
             self.partitions -= session.size
 
     def _begin(self, context: RequestContext, request: schema.FetchRequest) -> FetchSession | None:
-        """Open a fetch session for the request, evicting idle sessions if necessary. Return None if
-        the broker's limits on fetch sessions leave no room for it."""
+        """Open a session, evicting idle ones if necessary. Return None if there is no room."""
         sessions, slots = self._sessions, self._settings.fetch_sessions_max
         size = sum(len(topic.partitions) for topic in request.topics)
         while len(sessions) >= slots or self.partitions + size > PARTITIONS_MAX:
@@ -160,5 +157,4 @@ ERRORS: Final = frozenset(
         ErrorCode.FETCH_SESSION_TOPIC_ID_ERROR,
     ]
 )
-"""These errors concern the fetch session itself, so a response with one of them has no
-partitions."""
+"""Errors of the session itself. A response with one of them has no partitions."""

@@ -1,5 +1,4 @@
-"""Represents one requested partition of a Fetch: the offset to read from, and the replica to read
-or an error. A fetch session keeps these objects between requests."""
+"""One requested partition of a Fetch. A fetch session keeps these objects between requests."""
 
 from __future__ import annotations
 
@@ -10,7 +9,7 @@ from partitions.replicas.interface import Replica
 from partitions.wire import fetch as schema
 
 TOPIC_ID_VERSION = 13
-"""From this version, Fetch identifies topics by id (KIP-516)."""
+"""The first version that identifies topics by id (KIP-516)."""
 READ_COMMITTED = 1
 NO_NODE = -1
 
@@ -21,8 +20,7 @@ def readable_end(replica: Replica, isolation: int) -> int:
 
 
 class FetchTarget:
-    """This holds one partition of a Fetch: the requested position, and either the replica to read
-    or an error."""
+    """One partition of a Fetch: the requested position, and the replica to read or an error."""
 
     __slots__ = (
         "elsewhere",
@@ -49,11 +47,9 @@ class FetchTarget:
         self.replica: Replica | None = None
         self.error: KafkaError | None = None
         self.elsewhere: int | None = None
-        """This is the broker to which the consumer is redirected (its preferred read replica), if
-        any."""
+        """The broker to which the consumer is redirected (its preferred read replica)."""
         self.sent: tuple[int, int, int] | None = None
-        """In a fetch session, these are the high watermark, last stable offset and log start offset
-        that the client last received."""
+        """The high watermark, last stable offset and log start offset last sent in a session."""
 
     def lacking(self) -> int:
         """Return the consumer's lag in this partition: the high watermark minus the fetch offset.
@@ -68,9 +64,7 @@ class FetchTarget:
         return replica.high_watermark - self.offset
 
     def is_quiet(self, isolation: int) -> bool:
-        """Return whether a fetch session has nothing to report for this partition: the consumer has
-        read all records, and was already sent the current high watermark, last stable offset and
-        log start offset."""
+        """Return whether a session has nothing to report: no records, and no changed offsets."""
         replica, sent = self.replica, self.sent
         return (
             replica is not None
@@ -84,8 +78,7 @@ class FetchTarget:
         )
 
     def is_news(self, answer: schema.PartitionData) -> bool:
-        """Return whether an incremental Fetch response must include this partition, because
-        `answer` has records, an error, a redirection, a diverging epoch, or changed offsets.
+        """Return whether an incremental response must include `answer`.
 
         The offsets in `answer` are remembered for the comparison in the session's next response.
         """

@@ -1,5 +1,4 @@
-"""Implements the long poll of Fetch and ShareFetch: a response that waits for enough bytes, an
-error, or the timeout."""
+"""The long poll of Fetch and ShareFetch, which waits for enough bytes, an error or the timeout."""
 
 from __future__ import annotations
 
@@ -15,24 +14,21 @@ from partitions.storage.readers.pool import ReadPool
 from raftlog.seams import Reactor
 
 TARGET_BYTES = 512
-"""A Fetch that waits in a long poll takes about this many bytes of memory for each requested
-partition, as measured. That covers the partition's `FetchTarget`, its change callback, and the
-lists that hold them."""
+"""The measured memory of a long poll for each partition: its `FetchTarget`, its change callback,
+and the lists that hold them."""
 
 
 _A = TypeVar("_A")
-"""This is the type of the result for one partition."""
+"""One partition's result."""
 _R_co = TypeVar("_R_co", covariant=True)
 
 Result = tuple[list[_A], int, bool]
-"""This is the outcome of reading all partitions of a Fetch or ShareFetch once: the result of each
-partition, the number of bytes that count towards `min_bytes`, and whether an error forces an
-immediate response."""
+"""The outcome of one read: each partition's result, the bytes that count towards `min_bytes`, and
+whether an error forces an immediate response."""
 
 
 class LongRead(Protocol[_A]):
-    """This is the interface of an unfinished read of a Fetch's partitions, which waits for I/O or
-    for a later iteration of the event loop. `fetch_plan.Reading` implements it."""
+    """A read that waits for I/O or for its turn in the event loop (`fetch_plan.Reading`)."""
 
     def start(self, min_bytes: int, address: str, done: Callable[[Result[_A]], None]) -> None: ...
     def hurry(self) -> None: ...
@@ -41,43 +37,39 @@ class LongRead(Protocol[_A]):
 
 
 class Plan(Protocol[_A, _R_co]):
-    """This is the interface through which a long poll repeatedly reads the partitions of a Fetch or
-    ShareFetch request, whose replicas and permissions have already been looked up."""
+    """A resolved Fetch or ShareFetch, whose partitions a long poll reads repeatedly."""
 
     @property
     def targets(self) -> Sized:
-        """Return the partitions that the Fetch or ShareFetch reads. The long poll uses their number
-        to estimate how much memory it takes."""
+        """The partitions to read. The long poll estimates its memory from their number."""
 
     def watch(self, changed: Callable[[], None]) -> Iterable[Callable[[], None]]:
-        """Arrange for `changed` to be called once, when a requested partition may have new records
-        or another result. Return the functions that unregister the callback."""
+        """Call `changed` once, when a partition may have new records or another result.
+
+        Return the functions that cancel the watches.
+        """
 
     def refresh(self) -> None:
-        """Look up the leaders of the requested partitions and check the client's permissions again,
-        since both may have changed while the long poll waited."""
+        """Look up the leaders and check the permissions again, as both may have changed."""
 
     def doubtful(self, now_us: int) -> list[Replica]:
-        """Return this broker's leader replicas among the requested partitions that have not heard
-        from a majority lately. They may have been deposed, so their leadership must be confirmed
-        before the long poll responds."""
+        """Return the leader replicas that have not heard from a majority lately.
+
+        They may have been deposed, so their leadership must be confirmed before the response.
+        """
 
     def refuse(self, groups: set[int]) -> None:
-        """Give an error to the requested partitions whose Raft group ids are in `groups`, because
-        no majority has confirmed that this broker still leads them."""
+        """Fail the partitions of these Raft groups, whose leadership no majority has confirmed."""
 
     def read(self) -> Result[_A] | LongRead[_A]:
-        """Read all partitions of the Fetch or ShareFetch, and return their results. If some must
-        wait for I/O or for a later iteration of the event loop, return a `LongRead`, which finishes
-        reading them later."""
+        """Return the results of all partitions, or a `LongRead` if some have to wait."""
 
     def body(self, answers: list[_A]) -> _R_co:
         """Build the response from the partitions' results."""
 
 
 class PollServices(Protocol):
-    """These are the parts of the broker that the long poll of a Fetch or ShareFetch uses, such as
-    the event loop, the disk readers and the memory limits."""
+    """The parts of the broker that a long poll uses."""
 
     @property
     def reactor(self) -> Reactor: ...
@@ -92,7 +84,7 @@ class PollServices(Protocol):
 
 
 class FetchWait(CancellablePending[R], Generic[_A, R]):
-    """This is the pending response of a Fetch or ShareFetch that waits for records (a long poll).
+    """The pending response of a Fetch or ShareFetch that waits for records.
 
     It watches all requested partitions, and after a change reads them again at the end of the event
     loop's iteration. Its memory counts against `poll_budget`, the broker's limit for all long
@@ -127,8 +119,7 @@ class FetchWait(CancellablePending[R], Generic[_A, R]):
         *,
         watches: bool = True,
     ) -> None:
-        """Start a long poll that waits for `min_bytes`, at most until `until_us`. Its memory is
-        charged to the client's `address`.
+        """Wait for `min_bytes`, at most until `until_us`, and charge the memory to `address`.
 
         With `watches=False`, new records do not wake the poll, so it reads only at `until_us`.
         """
@@ -143,17 +134,15 @@ class FetchWait(CancellablePending[R], Generic[_A, R]):
         self._scheduled = self._expired = self._is_confirming = False
         self._reading: LongRead[_A] | None = None
         self._is_outdated = False
-        """This is true if a requested partition has changed while the long poll's current read was
-        waiting, for example for the disk. If that read brings too few bytes, the partitions are
-        read again."""
+        """Whether a partition changed while `_reading` waited. If that read brings too few bytes,
+        another follows."""
         self._watches: list[Callable[[], None]] = []
         self._timer = services.reactor.call_at(until_us, self._expire)
         if watches:
             self._watch()
 
     def cancel(self) -> None:
-        """End the long poll without a response, because the client has disconnected. Unregister its
-        callbacks for new records, cancel its timer, and release its reserved memory."""
+        """End the long poll without a response, because the client has disconnected."""
         self.done = True
         self._release()
 
@@ -170,15 +159,13 @@ class FetchWait(CancellablePending[R], Generic[_A, R]):
         self._watches.clear()
 
     def check(self) -> None:
-        """Schedule a read of the long poll's partitions for the end of the event loop's current
-        iteration. The response is sent if that read finds `min_bytes` or an error."""
+        """Schedule a read for the end of this iteration of the event loop."""
         if not self._scheduled and not self.done:
             self._scheduled = True
             self._services.reactor.call_soon(self._read_again)
 
     def check_in_turn(self) -> None:
-        """Schedule a read of the long poll's partitions in a later iteration of the event loop,
-        behind the large reads of other requests that are already queued."""
+        """Schedule a read for a later iteration, behind the large reads that are already queued."""
         self._scheduled = True
         self._services.readers.budget.later(self._read_again)
 
@@ -188,8 +175,7 @@ class FetchWait(CancellablePending[R], Generic[_A, R]):
             self._read_when_sure()
 
     def _read_when_sure(self) -> None:
-        """Read the long poll's partitions. If this broker may have lost the leadership of some of
-        them, first wait for a majority to confirm or deny it.
+        """Read the partitions, after a majority has confirmed or denied any doubtful leadership.
 
         An unexpected exception closes the client's connection; it is caught here rather than by the
         wrapper `guarded`, to save a call.
@@ -229,8 +215,7 @@ class FetchWait(CancellablePending[R], Generic[_A, R]):
             self.follow(found)
 
     def follow(self, reading: LongRead[_A]) -> None:
-        """Make the long poll wait for `reading`, a read of its partitions that could not finish at
-        once, and respond if that brings enough bytes."""
+        """Wait for a read that could not finish at once, and respond if it brings enough bytes."""
         self._reading = reading
         reading.start(
             1 if self._expired else self._min_bytes, self._address, self._answer_if_enough

@@ -27,18 +27,20 @@ WARNED_MS: Final = 86_400_000
 
 
 class IdleDelays:
-    """This finds ordinary topics that receive records with a delay header, which only a delay topic
-    would honour. It samples a few produced batches each second, and remembers those topics for a
-    health warning."""
+    """Finds ordinary topics that receive delay headers, which only a delay topic would honour.
+
+    It samples a few produced batches each second, and remembers the topics for a health warning.
+    """
 
     def __init__(self) -> None:
         self._seen_ms: dict[bytes, int] = {}
         self._second = self._looks = 0
 
     def look(self, replica: Replica, batch: memoryview, now_ms: int) -> None:
-        """Note the topic for a health warning if `batch` has a header that requests delayed
-        delivery, although the topic is not configured to delay records. Call this for topics whose
-        names begin with `delay.`."""
+        """Note the topic if it is an ordinary one, and `batch` has a delay header.
+
+        Call this for topics whose names begin with `delay.`.
+        """
         if replica.config.kind is not ORDINARY:
             return
         if now_ms // 1000 != self._second:

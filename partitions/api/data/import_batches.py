@@ -33,8 +33,7 @@ end."""
 
 
 class _Import(Gather[schema.ImportBatchesResponse]):
-    """This serves one ImportBatches request, which appends batches copied from another log at their
-    original offsets. It responds when the batches of all partitions are committed."""
+    """One ImportBatches request, which responds when all partitions' batches are committed."""
 
     __slots__ = ("_context", "_entries", "_services")
 

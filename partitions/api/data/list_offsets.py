@@ -113,8 +113,7 @@ def _led(
 
 
 class _Part(NamedTuple):
-    """This holds one partition of a ListOffsets: the request, the result, and the progress of its
-    search."""
+    """One partition of a ListOffsets: the request, the result, and the progress of its search."""
 
     topic: str
     wanted: wire.list_offsets.ListOffsetsPartition
@@ -123,8 +122,10 @@ class _Part(NamedTuple):
 
 
 class _Listing(Gather[wire.list_offsets.ListOffsetsResponse]):
-    """This serves one ListOffsets request. It lets other work run between its searches by
-    timestamp, and has at most `WAITING_MAX` of them waiting for the disk at a time."""
+    """One ListOffsets request, which lets other work run between its searches by timestamp.
+
+    At most `WAITING_MAX` of them wait for the disk at a time.
+    """
 
     __slots__ = ("_context", "_isolation", "_left", "_lost", "_response", "_services", "_waiting")
 
@@ -139,8 +140,7 @@ class _Listing(Gather[wire.list_offsets.ListOffsetsResponse]):
         self._context = context
         self._isolation = request.isolation_level
         self._lost: set[int] = set()
-        """These are the Raft group ids of the requested partitions for which no majority has
-        confirmed that this broker still leads them."""
+        """The Raft groups for which no majority has confirmed that this broker still leads."""
         self._left: deque[_Part] = deque()
         self._waiting = 0
         knows = context.api_version >= NOT_AVAILABLE_VERSION

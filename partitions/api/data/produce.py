@@ -1,5 +1,4 @@
-"""Handles Produce (0): validates each batch's header and CRC, appends it, and responds when it is
-as durable as `acks` demands.
+"""Handles Produce (0): validates and appends batches, and responds when `acks` is satisfied.
 
 The cost is per batch. Single records are decoded only where `record_checks` requires it, and a
 batch is recompressed only if the topic's `compression.type` differs from the producer's. The
@@ -49,36 +48,34 @@ from partitions.storage.errors import OutOfOrderSequence
 from partitions.wire import produce as schema
 
 ALL, LEADER, NONE = -1, 1, 0
-"""These are the valid values of a Produce request's `acks`."""
+"""The valid values of `acks`."""
 
 STORAGE_ERROR_VERSION = 4
 """Clients before this version of Produce do not know KAFKA_STORAGE_ERROR, and get a retriable error
 instead (KIP-112)."""
 ZSTD_VERSION = 7
-"""From this version, Produce may carry batches compressed with zstd (KIP-110)."""
+"""The first version that may carry batches compressed with zstd (KIP-110)."""
 LEADER_HINT_VERSION = 10
-"""From this version, a Produce response names the current leader (KIP-951)."""
+"""The first version whose response names the current leader (KIP-951)."""
 TOPIC_ID_VERSION = 13
-"""From this version, Produce identifies topics by id (KIP-516)."""
+"""The first version that identifies topics by id (KIP-516)."""
 
 SUCCESSOR_WAIT_US = 250_000
-"""When this broker rejects a batch because it is handing over the partition's leadership, it delays
-the response at most this long, in order to name the new leader in it.
+"""The longest that a batch refused during a leadership transfer waits to name the new leader.
 
 The wait is short because a connection's responses are sent in order, so other partitions wait too.
 """
 
 RECOMPRESSION_US = 100_000
-"""One Produce request may spend this long on recompressing batches into their topic's codec. A
-batch that has been started is finished, and later ones keep the producer's codec."""
+"""The time that one request may spend on recompression. A batch that has been started is finished,
+and later ones keep the producer's codec."""
 _OPEN_CODE = ErrorCode.REQUEST_TIMED_OUT.value
 _OPEN_MESSAGE = "not committed in time; the batch may still become visible"
 _Part = schema.PartitionProduceResponse
 
 
 class _Unfinished:
-    """This tracks an appended batch until it is committed. Until then, its result has
-    REQUEST_TIMED_OUT."""
+    """An appended batch that awaits its commit. Until then, its result is REQUEST_TIMED_OUT."""
 
     __slots__ = ("_answer", "_header", "_produce", "_topic")
 
@@ -89,7 +86,7 @@ class _Unfinished:
         self._topic = topic
 
     def done(self, outcome: AppendOutcome) -> None:
-        """Write the outcome of this batch's append into the Produce response.
+        """Write the append's outcome into the response.
 
         An unexpected exception closes the client's connection; it is caught here rather than by the
         wrapper `guarded`, to save a call.
@@ -106,8 +103,7 @@ class _Unfinished:
 
 
 class _Produce(Gather[schema.ProduceResponse]):
-    """This serves one Produce request, and completes its response when every batch has an
-    outcome."""
+    """One Produce request, whose response is complete when every batch has an outcome."""
 
     __slots__ = (
         "_checks",
@@ -127,8 +123,6 @@ class _Produce(Gather[schema.ProduceResponse]):
     ) -> None:
         super().__init__()
         self.transactional: TransactionalBatches | None = None
-        """This handles the request's transactional batches. It is None unless the producer has a
-        transactional id."""
         if transactional_id is not None:
             self.transactional = TransactionalBatches(
                 services.admission, services.waiting_batches, transactional_id, context.api_version
@@ -137,19 +131,15 @@ class _Produce(Gather[schema.ProduceResponse]):
         self._context = context
         self._checks = RecordChecks(services.settings.validates_records)
         self._endpoints: dict[int, schema.NodeEndpoint] = {}
-        """This has the address of each broker that the Produce response reports as a partition's
-        current leader (KIP-951), by broker id."""
+        """The addresses of the leaders that the response names (KIP-951), by broker id."""
         self._moving: list[tuple[Topic, _Part]] = []
-        """These are the response's entries for batches that were rejected because this broker is
-        handing over the partition's leadership. Each waits until it can name the new leader."""
+        """Results of batches refused during a leadership transfer, waiting for the new leader."""
         self._late_us = 0
-        """At this time, the Produce response stops waiting to learn the new leaders of the
-        partitions whose leadership this broker is handing over (`_moving`)."""
+        """When the results in `_moving` stop waiting."""
         self._recompress_until_us = 0
         self._leaders = LeaderWatch(services.reactor, services.partitions)
         self.failed: str | None = None
-        """This is the error message of the request's last refused batch, or None. With acks=0 there
-        is no response, so the connection is closed instead, and this is given as the reason."""
+        """The last refusal's message. With acks=0, the reason for closing the connection."""
 
     def fault(self, error: Exception) -> None:
         """Report an unexpected exception, which closes the connection."""
@@ -279,8 +269,7 @@ class _Produce(Gather[schema.ProduceResponse]):
         records: memoryview,
         error: KafkaError | None,
     ) -> None:
-        """Append a batch that has waited for the validation of its schemas in the schema registry,
-        or refuse it with `error`.
+        """Append a batch that has waited for the schema registry, or refuse it with `error`.
 
         The rest of the Produce request has been handled by now, so the batch is checked anew, and
         gets its own call to the transaction coordinator if it needs one.
@@ -309,9 +298,7 @@ class _Produce(Gather[schema.ProduceResponse]):
         self.arrived()
 
     def _may_recompress(self) -> bool:
-        """Return whether this Produce request is still within its time limit (`RECOMPRESSION_US`)
-        for recompressing batches into their topic's codec. If not, its batches keep the producer's
-        codec."""
+        """Return whether time is left of `RECOMPRESSION_US`, which runs from the first call."""
         now_us = self._services.reactor.now_us()
         self._recompress_until_us = self._recompress_until_us or now_us + RECOMPRESSION_US
         return now_us < self._recompress_until_us
@@ -325,8 +312,7 @@ class _Produce(Gather[schema.ProduceResponse]):
         acks: int,
         answer: _Part,
     ) -> None:
-        """Hold a transactional batch back until the transaction coordinator confirms that the
-        partition belongs to the producer's open transaction, and then append it.
+        """Append the batch once the coordinator confirms that its transaction has the partition.
 
         If the coordinator refuses, or answers after the request's timeout, the batch is recorded as
         refused, so that the producer's next batch is not appended without it.
@@ -393,9 +379,10 @@ class _Produce(Gather[schema.ProduceResponse]):
             self.fill(topic, answer, outcome)
 
     def _code_after_refused(self, replica: Replica, header: BatchHeader) -> ErrorCode | None:
-        """Return the error code for a batch whose sequence number directly follows that of a
-        refused batch of the same producer, or None for any other batch. Appending such a batch
-        would leave a gap in the producer's sequence."""
+        """Return the error for a batch that directly follows a refused one, or else None.
+
+        Appending it would leave a gap in the producer's sequence.
+        """
         refused = self._services.refused_batches
         if header.base_sequence <= 0 or not len(refused):
             return None
@@ -405,8 +392,10 @@ class _Produce(Gather[schema.ProduceResponse]):
     def note_refused(
         self, topic: str, partition: int, header: BatchHeader, error: ErrorCode
     ) -> None:
-        """Remember that an idempotent producer's batch was refused on this connection, so that its
-        next batch is refused too, instead of being appended after a gap in the sequence numbers."""
+        """Remember a refused batch, so that an idempotent producer's next one is refused too.
+
+        It would otherwise be appended after a gap in the sequence numbers.
+        """
         origin = (self._context.connection_id, topic, partition)
         self._services.refused_batches.note(origin, header, error)
 
@@ -442,19 +431,15 @@ class _Produce(Gather[schema.ProduceResponse]):
             self._hint(topic, answer)
 
     def _is_moving(self, topic: Topic, answer: _Part) -> bool:
-        """Return whether this broker seems to be handing over the partition's leadership: its
-        replica has rejected the batch as not the leader, but the last known leader is still this
-        broker."""
+        """Return whether this broker seems to be handing over the partition's leadership.
+
+        Its replica has refused the batch as not the leader, yet it is still the last known leader.
+        """
         leader = self._services.leadership.current_leader(topic, answer.index)
         return leader is not None and leader.node == self._services.node_id
 
     def _check(self) -> None:
-        """Re-examine the batches that were rejected during a leadership transfer, whose results
-        wait to name the new leader.
-
-        Finish each result whose new leader is known by now, or all of them once the deadline has
-        passed.
-        """
+        """Finish the results in `_moving` whose new leader is known, or all at the deadline."""
         self._leaders.stop()
         late = self._services.reactor.now_us() >= self._late_us
         moving, self._moving = self._moving, []
@@ -468,8 +453,7 @@ class _Produce(Gather[schema.ProduceResponse]):
             self._leaders.until(self._late_us, guarded(self._context, self._check))
 
     def _hint(self, topic: Topic | None, answer: _Part) -> None:
-        """Add the current leader to a partition's NOT_LEADER_OR_FOLLOWER result (KIP-951), unless
-        the leader is unknown or is this broker."""
+        """Name the current leader in the result (KIP-951), if it is known and is another broker."""
         leader = self._services.leadership.current_leader(topic, answer.index)
         if leader is None or leader.node == self._services.node_id:
             return
@@ -489,15 +473,11 @@ class _Produce(Gather[schema.ProduceResponse]):
         )
 
     def cancel(self) -> None:
-        """Abandon the pending Produce response, because the client has disconnected or the handler
-        has failed."""
         self._leaders.stop()
         super().cancel()
 
     def finish(self, body: schema.ProduceResponse) -> schema.ProduceResponse:
-        """Complete the Produce response `body` by adding the addresses of the new leaders to which
-        it redirects the client (KIP-951). They may have become known while the response was
-        pending."""
+        """Add the leaders' addresses last, as some become known while the response is pending."""
         self._leaders.stop()
         body.node_endpoints = list(self._endpoints.values())
         return body
@@ -506,8 +486,10 @@ class _Produce(Gather[schema.ProduceResponse]):
 def handle(
     services: DataServices, context: RequestContext, request: schema.ProduceRequest
 ) -> Answer[schema.ProduceResponse]:
-    """Handle Produce. Append all batches, and respond when each has its outcome or at the timeout.
-    With acks=0 there is no response."""
+    """Append all batches, and respond when each has its outcome or at the timeout.
+
+    With acks=0 there is no response.
+    """
     acks = request.acks
     if not NONE <= acks <= LEADER and acks != ALL:
         code = ErrorCode.INVALID_REQUIRED_ACKS
@@ -559,12 +541,10 @@ def accepted(
     header: BatchHeader | None = None,
     rules: TopicConfig | None = None,
 ) -> tuple[memoryview, BatchHeader]:
-    """Validate a produced batch, and return it with its header in the form in which the topic
-    stores it.
+    """Validate a batch, and return it with its header in the form in which the topic stores it.
 
-    Raise KafkaError if the topic refuses the batch. A delay topic later delivers its records to
-    another topic; for a delay topic, `rules` are its settings combined with that other topic's
-    limits.
+    Raise KafkaError if the topic refuses it. For a delay topic, `rules` are its settings combined
+    with its target's limits.
     """
     header, rules = _checked(replica, records, header), rules or replica.config
     if rules is not replica.config and len(records) > rules.max_message_bytes:
@@ -600,8 +580,10 @@ def _rules_of(topic: Topic, replica: Replica) -> TopicConfig:
 
 
 def _only_batch(records: memoryview | None, version: int) -> BatchHeader:
-    """Return the batch's header, or raise KafkaError unless `records` is exactly one batch. As in
-    Kafka, the errors are not retriable."""
+    """Return the batch's header, or raise KafkaError unless `records` is exactly one batch.
+
+    As in Kafka, the errors are not retriable.
+    """
     size = len(records) if records else 0
     if records is not None and size > MAGIC_AT and records[MAGIC_AT] != MAGIC:
         check_magic(records[MAGIC_AT])
@@ -624,8 +606,7 @@ def _only_batch(records: memoryview | None, version: int) -> BatchHeader:
 def _checked(
     replica: Replica, records: memoryview, header: BatchHeader | None = None
 ) -> BatchHeader:
-    """Check a batch's size against `max.message.bytes`, validate its header and CRC, and return the
-    header."""
+    """Check the batch's size, header and CRC, and return the header."""
     if len(records) > replica.max_message_bytes:
         raise KafkaError(
             ErrorCode.MESSAGE_TOO_LARGE,
@@ -638,7 +619,6 @@ def _checked(
 
 
 def _readable(records: memoryview | None) -> BatchHeader | None:
-    """Return the header of a refused batch, or None if it cannot be parsed."""
     try:
         return parse_header(records) if records else None
     except KafkaError:
@@ -648,8 +628,7 @@ def _readable(records: memoryview | None) -> BatchHeader | None:
 def refuse(
     context: RequestContext, request: schema.ProduceRequest, error: KafkaError
 ) -> schema.ProduceResponse:
-    """Build a response in which every partition has this error. With acks=0, close the connection
-    instead."""
+    """Give every partition this error. With acks=0, close the connection instead."""
     if request.acks == NONE:
         raise CloseConnection(f"a request with acks=0 was refused: {error.message}")
     return schema.ProduceResponse(

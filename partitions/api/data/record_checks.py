@@ -29,11 +29,10 @@ from partitions.records.scan import (
 RECORDS_MAX = 100_000
 """At most this many records of one request are decoded, which blocks the event loop for 0.1 s."""
 NAMED_MAX = 10_000
-"""A Produce response lists at most about this many invalid records individually, each with its
-index and error message (KIP-467)."""
+"""About how many invalid records one response lists individually (KIP-467)."""
 _EXPANDED_RECORD_BYTES = 80
-"""For the limit on the records that one Produce request may decode (`RECORDS_MAX`), a batch counts
-as at least one record for each this many bytes by which decompression makes it grow."""
+"""Towards `RECORDS_MAX`, a batch counts as at least one record for each this many bytes by which
+decompression makes it grow."""
 _TIMESTAMP_MIN = -(2**62)
 """A record with a timestamp below this is refused. Compaction stores each timestamp as a 64-bit
 difference from another one, which could otherwise overflow."""
@@ -42,8 +41,7 @@ _NO_KEY_FOR_TARGET = "has no key, and the target of this delay topic is compacte
 
 
 class RecordsRefused(KafkaError):
-    """This error refuses a produced batch because some of its records are invalid, and lists those
-    records (KIP-467)."""
+    """The refusal of a batch because of some of its records, which it lists (KIP-467)."""
 
     def __init__(
         self,
@@ -54,15 +52,13 @@ class RecordsRefused(KafkaError):
     ) -> None:
         super().__init__(code, message)
         self.records = records
-        """This lists each refused record's index in the batch, with its error message."""
+        """Each refused record's index in the batch, and its error message."""
         self.reasons = reasons
-        """This lists each refused record's index with only the reason, that is, the error message
-        without its opening words "record 3 of the batch"."""
+        """Like `records`, but without the opening words "record 3 of the batch"."""
 
 
 class Starts:
-    """This holds the first bytes of each key and value in a batch. Serializers put a record's
-    schema registry id there, so these bytes are enough for schema validation."""
+    """The first bytes of each key and value in a batch, where serializers put the schema id."""
 
     __slots__ = ("keys", "may_have_headers", "values")
 
@@ -70,41 +66,37 @@ class Starts:
         self.keys = found.key_starts
         self.values = found.value_starts
         self.may_have_headers = b"_schema_id" in data
-        """This is true if a record of the batch may have a header that names a schema."""
+        """Whether a record may have a header that names a schema."""
 
 
 class _TooMuchWork(KafkaError):
-    """This error means that a produced batch's records were not validated, because decoding them
-    would block the event loop for too long."""
+    """Decoding the batch's records would block the event loop for too long."""
 
 
 class RecordChecks:
-    """This validates the records in the batches of one Produce request. It limits how many records
-    it decodes, because a few hundred bytes may decompress to a million records."""
+    """Validates the records of one Produce request, and limits how many it decodes.
+
+    The limit is needed because a few hundred bytes may decompress to a million records.
+    """
 
     __slots__ = ("_always", "_left", "_names_left", "starts")
 
     def __init__(self, always: bool = False) -> None:
-        """Set up the record checks for one Produce request. With `always`, the records of every
-        batch are decoded and checked, even if the topic's settings do not require that."""
+        """With `always`, decode every batch, even if its topic's settings do not require that."""
         self._always = always
         self._left = RECORDS_MAX
         self._names_left = NAMED_MAX
         self.starts: Starts | None = None
-        """This holds the first bytes of each key and value of the batch that was checked last,
-        which is where their schema ids are. It is None unless that batch's topic validates
-        schemas."""
+        """Those of the batch that was checked last; None unless its topic validates schemas."""
 
     def check(
         self, batch: memoryview, header: BatchHeader, config: TopicConfig, now_ms: int
     ) -> tuple[memoryview, BatchHeader]:
-        """Validate a produced batch's records where necessary, and return the batch as it is to be
-        stored. It may be changed in place.
+        """Validate the records where necessary, and return the batch to store, with its header.
 
-        Raise KafkaError with INVALID_RECORD, INVALID_TIMESTAMP, CORRUPT_MESSAGE or
-        MESSAGE_TOO_LARGE. One Produce request may have only a limited number of records decoded. If
-        its earlier batches have used that up, the code is NOT_ENOUGH_REPLICAS, which makes
-        producers retry.
+        The batch may be changed in place. Raise KafkaError with INVALID_RECORD, INVALID_TIMESTAMP,
+        CORRUPT_MESSAGE or MESSAGE_TOO_LARGE. If the request's earlier batches have used up
+        `RECORDS_MAX`, the code is NOT_ENOUGH_REPLICAS, which makes producers retry.
         """
         self.starts = None
         has_schemas = (
@@ -208,8 +200,7 @@ class RecordChecks:
 
 
 def _is_plausible(header: BatchHeader, accepted: range) -> bool:
-    """Return whether the first and the maximum timestamp in a batch's header look valid for the
-    range `accepted`, so that the records need not be decoded to check their timestamps."""
+    """Return whether the header's timestamps look valid, so that no record need be decoded."""
     first, latest = header.base_timestamp, header.max_timestamp
     if header.attributes & APPEND_TIME:
         return False
@@ -246,8 +237,10 @@ def _with_latest(
 def _with_offsets_in_order(
     header: BatchHeader, data: bytes, found: Scanned
 ) -> tuple[memoryview, BatchHeader]:
-    """Renumber the records' offset deltas from 0. Consumers compute offsets from them, and would
-    otherwise skip or repeat records."""
+    """Renumber the records' offset deltas from 0.
+
+    Consumers compute offsets from them, and would otherwise skip or repeat records.
+    """
     if header.codec and len(data) > EXPANDED_BYTES_MAX:
         raise invalid(f"record {found.misnumbered[0]} of the batch has the wrong offset delta")
     batch = encode_batch(header, renumbered(data, header.records_count))

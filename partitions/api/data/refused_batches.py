@@ -37,21 +37,20 @@ since the topic may be created again."""
 
 
 class RefusedBatches:
-    """This remembers the last refused batch of each producer, for each connection and partition of
-    a broker."""
+    """The last refused batch of each producer, for each connection and partition of a broker."""
 
     def __init__(self) -> None:
         self._last: OrderedDict[tuple[Origin, int], tuple[int, int, ErrorCode]] = OrderedDict()
-        """This has one entry for each connection, partition and producer id with a refused batch.
-        The value is the producer epoch and base sequence that the producer's next batch would have,
-        and the error code to give that batch."""
+        """By origin and producer id: the next batch's epoch and base sequence, and its error."""
 
     def __len__(self) -> int:
         return len(self._last)
 
     def note(self, origin: Origin, header: BatchHeader, error: ErrorCode) -> None:
-        """Remember that an idempotent producer's batch was not appended, or that its outcome is
-        unknown, so that the batch with the next sequence number is refused too."""
+        """Remember a batch that failed or has an unknown outcome, to refuse the next one too.
+
+        Only idempotent producers' batches are remembered.
+        """
         if header.producer_id < 0 or header.base_sequence < 0:
             return
         following = (header.last_sequence + 1) & _SEQUENCE_MASK

@@ -39,31 +39,26 @@ ASKED_MAX: Final = 100
 """One query to the schema registry asks about at most this many schemas."""
 WAITING_BYTES_MAX: Final = 64 * 1024 * 1024
 _BATCH_BYTES, _RECORD_BYTES = 2048, 64
-"""These estimate the memory overhead, in bytes, of a produced batch that waits for the schema
-registry, and of each of its records. The batch's own data is counted separately."""
+"""The estimated memory of a waiting batch and of each of its records, besides the data itself."""
 _SIZES: Final = {b"\0": 5, b"\1": 17}
 
 Origin = tuple[int, int]
-"""This pairs a client's connection id with a partition's Raft group id. Produced batches with the
-same pair keep their order while they wait for the schema registry."""
+"""A connection id and a Raft group id. Batches of one origin keep their order while they wait."""
 Continue = Callable[[memoryview, KafkaError | None], None]
 
 
 class Use(NamedTuple):
-    """This identifies a schema together with where a record uses it: in the keys or the values of
-    one topic. The cache of the schema registry's answers is keyed by it."""
+    """A schema as used in the keys or the values of one topic; the key for cached lookups."""
 
     topic_id: bytes
     field: str
     strategy: str
     schema: bytes
-    """This identifies a schema of the schema registry in the form that records use: the byte 0
-    followed by a schema id, or the byte 1 followed by a GUID. It is empty for a record that names
-    no schema."""
+    """As in records: the byte 0 and a schema id, or the byte 1 and a GUID. Empty for no schema."""
 
 
 class Lookup(Protocol):
-    """This is the interface through which `SchemaChecks` queries the schema registry."""
+    """The queries that `SchemaChecks` sends to the schema registry."""
 
     def ask(self, topic: str, uses: list[Use], on_done: Callable[[list[bool] | str], None]) -> None:
         """Look up whether each schema in `uses` is registered for the topic.
@@ -79,23 +74,22 @@ class _Waiting:
     batch: bytearray
     size: int
     unchecked: dict[Use, list[int]]
-    """This maps each schema that still has to be looked up in the schema registry to the indexes of
-    the batch's records that use it."""
+    """The schemas still to be looked up, each with the indexes of the records that use it."""
     go_on: Continue
     refused: dict[Use, list[int]] = field(default_factory=dict)
     failure: str = ""
 
 
 class SchemaChecks:
-    """This checks that the schemas named by produced records are registered for their topic in the
-    schema registry. It caches the registry's answers for one broker, and holds back the batches
-    that need a lookup."""
+    """Checks that the schemas of produced records are registered for their topic.
+
+    It caches the registry's answers for one broker, and holds back the batches that need a lookup.
+    """
 
     def __init__(
         self, reactor: Reactor, lookup: Lookup, subject_topics: Callable[[str, str], list[str]]
     ) -> None:
-        """Set up schema validation for one broker, with `lookup` as its access to the schema
-        registry.
+        """Set up schema validation for one broker.
 
         `subject_topics(topic, field)` returns the topics under whose subjects a schema may be
         registered to be valid for `topic`. That is the topic itself, except for delay topics
@@ -107,8 +101,7 @@ class SchemaChecks:
         self._lookup = lookup
         self._waiting_bytes = 0
         self._known: dict[Use, int] = {}
-        """This maps each valid schema to the time of its last lookup, ordered from oldest to
-        newest."""
+        """The valid schemas, each with the time of its last lookup, oldest first."""
 
     def holds(
         self,

@@ -20,17 +20,16 @@ from partitions.storage.readers.pool import ReadPool
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DataServices(BaseServices):
-    """This bundles what the handlers of Produce and Fetch may use of the broker: its replicas, its
-    memory limits, and state that outlives a request, such as fetch sessions."""
+    """What Produce and Fetch may use: replicas, memory limits, and state that outlives requests."""
 
     node_id: int
     partitions: Partitions
     leadership: PartitionLeadership
     readers: ReadPool
     response_budget: ByteBudget
-    """This limits the bytes of unsent responses, over all connections."""
+    """The limit for unsent responses, over all connections."""
     poll_budget: ByteBudget
-    """This limits the memory of Fetch requests that wait in a long poll."""
+    """The limit for the memory of long polls."""
     quotas: ClientQuotas
     admission: TransactionAdmission
     fetch_sessions: FetchSessions

@@ -32,22 +32,21 @@ Continue = Callable[[ErrorCode], None]
 
 
 class _Waiting:
-    """This is a produced batch that is held back until the transaction coordinator confirms that
-    its partition belongs to the producer's open transaction."""
+    """A batch held back until the coordinator confirms that its transaction has the partition."""
 
     __slots__ = ("_go_on", "_has_own_epoch", "_last_batch", "error", "header", "replica")
 
     def __init__(
         self, replica: Replica, header: BatchHeader, has_own_epoch: bool, go_on: Continue
     ) -> None:
-        """Hold a produced batch until the transaction coordinator has answered, and then call
-        `go_on` with its error code. `has_own_epoch` is true if the producer's epoch changes with
-        every transaction (KIP-890)."""
+        """`go_on` gets the coordinator's error code.
+
+        `has_own_epoch` is true if the producer's epoch changes with every transaction (KIP-890).
+        """
         self.replica = replica
         self.header = header
         self.error: ErrorCode | None = None
-        """This is the transaction coordinator's answer to whether the batch may be appended: NONE
-        if it may, or an error code. It is None until the answer has arrived."""
+        """The coordinator's answer, NONE if the batch may be appended; None until it arrives."""
         self._last_batch = replica.last_batch_of(header.producer_id)
         self._has_own_epoch = has_own_epoch
         self._go_on = go_on
@@ -71,20 +70,20 @@ class _Waiting:
 
 
 class WaitingBatches:
-    """This queues all of a broker's batches that wait for a transaction coordinator. A producer's
-    batches for one partition keep their order, so its later ones wait too."""
+    """All of a broker's batches that wait for a transaction coordinator.
+
+    A producer's batches for one partition keep their order, so its later ones wait too.
+    """
 
     def __init__(self) -> None:
         self._queues: dict[tuple[int, int], deque[_Waiting]] = {}
-        """These are the batches that wait for the transaction coordinator, in their order of
-        arrival. The key is the partition's Raft group id and the producer id."""
+        """By Raft group and producer id, in order of arrival."""
 
     def __len__(self) -> int:
         return len(self._queues)
 
     def may_write(self, replica: Replica, header: BatchHeader) -> bool:
-        """Return whether a transactional batch can be appended at once: its transaction is open in
-        the partition, and no earlier batch waits."""
+        """Return whether the batch's transaction is open here, and no earlier batch waits."""
         return (
             replica.in_transaction(header.producer_id, header.producer_epoch)
             and (replica.group, header.producer_id) not in self._queues
@@ -112,9 +111,10 @@ class WaitingBatches:
 
 
 class TransactionalBatches:
-    """This collects the batches of one Produce request whose partitions the transaction coordinator
-    must first add to the transaction, or verify as part of it. It asks the coordinator once for all
-    of them."""
+    """The batches of one Produce request that need the coordinator, which is asked once for all.
+
+    It must add their partitions to the transaction, or verify that they are part of it.
+    """
 
     __slots__ = ("_admission", "_all", "_producer", "_transactional_id", "_version", "_waiting")
 

@@ -48,9 +48,7 @@ GROUP_FEATURES = {
     "share.version": (CONSUMER_GROUPS, DEAD_LETTERS),
     "streams.version": (STREAMS_GROUPS,),
 }
-"""This maps each of Kafka's feature flags for groups to the levels of `quorate.version` (the
-cluster's own feature level) that it needs: the first for the flag's level 1, the second for its
-level 2, and so on."""
+"""For each of Kafka's group features, the `quorate.version` that its levels 1, 2, ... need."""
 NO_NODE = -1
 
 
@@ -63,7 +61,7 @@ def kafka_features(cluster_level: int) -> dict[str, int]:
 
 
 class VersionRange(NamedTuple):
-    """This is the range of versions that is advertised for one API, with both ends included."""
+    """The advertised versions of one API, both ends included."""
 
     key: int
     first: int
@@ -71,8 +69,7 @@ class VersionRange(NamedTuple):
 
 
 class VersionsHandler:
-    """This handles ApiVersions, from a fixed list of the APIs that the broker serves. The requests
-    that quorate adds to Kafka's protocol are listed only to quorate's own client."""
+    """Handles ApiVersions from a fixed list. Only our own client is shown our own requests."""
 
     __slots__ = ("_keys", "_with_own")
 

@@ -58,8 +58,7 @@ def _wanted(names: Iterable[str], first: str) -> list[str]:
 
 
 class _Page:
-    """This builds one page of a DescribeTopicPartitions response, with the cursor of the next
-    page."""
+    """One page of a response, with the cursor of the next page."""
 
     def __init__(self, services: DiscoveryServices, context: RequestContext, limit: int) -> None:
         self._services = services
@@ -71,9 +70,11 @@ class _Page:
         self.next_cursor: schema.Cursor | None = None
 
     def fill(self, names: list[str], first_topic: str, first_partition: int, named: bool) -> None:
-        """Add the topics in `names` to the DescribeTopicPartitions response, until it has reached
-        its limit of partitions. `named` is true if the client has listed them in its request; those
-        that it may not describe then get an error instead of being left out."""
+        """Add the topics in `names`, until the page has reached its limit of partitions.
+
+        `named` is true if the client has listed them; those that it may not describe then get an
+        error instead of being left out.
+        """
         access = self._services.access
         may_see = access.may_access if named else access.is_allowed
         unfinished = self._services.unfinished_topics()

@@ -26,8 +26,7 @@ from partitions.security import (
 from partitions.wire import find_coordinator as schema
 
 GROUP, TRANSACTION, SHARE = range(3)
-"""These are the values of `key_type`. A key of the type SHARE consists of group, topic id and
-partition."""
+"""The values of `key_type`. A SHARE key consists of group, topic id and partition."""
 KEYS_MAX = 10_000
 BATCH_VERSION = 4
 """From this version, one FindCoordinator can have several keys."""

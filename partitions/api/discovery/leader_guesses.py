@@ -24,9 +24,10 @@ TURN_US = 1_000_000
 
 
 class LeaderGuesses:
-    """This guesses which broker leads a Kafka partition when most of its replicas are cut off from
-    this broker by a network partition. It uses a snapshot of which brokers are connected at one
-    moment."""
+    """Guesses a partition's leader when the network cuts this broker off from most replicas.
+
+    It uses a snapshot of which brokers are connected.
+    """
 
     __slots__ = ("_services", "beyond", "turn")
 
@@ -42,8 +43,7 @@ class LeaderGuesses:
                 and not has_ended(broker.replica)
             ]
         )
-        """These brokers are not connected to this one, but may be running behind a network
-        partition."""
+        """Brokers that are not connected to this one, but may run behind a network partition."""
         self.turn = services.reactor.now_us() // TURN_US if self.beyond else 0
 
     def candidates(self, partition: Partition) -> list[int]:

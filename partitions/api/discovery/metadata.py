@@ -94,8 +94,7 @@ def controller_node(services: DiscoveryServices, brokers: Mapping[int, _Broker])
 
 
 class _View:
-    """This builds one Metadata response from one snapshot of the cluster's metadata, and collects
-    the brokers that the response has to list."""
+    """Builds one response from one metadata image, and collects the brokers that it must list."""
 
     __slots__ = (
         "_context",
@@ -132,8 +131,7 @@ class _View:
         self.brokers = broker_list(self._image, context.listener)
         self._controller = controller_node(services, self.brokers)
         self._empty: list[tuple[Topic, list[schema.MetadataResponsePartition]]] = []
-        """These topics are already in the Metadata response, each with its still empty list of
-        partitions, which is filled in later."""
+        """Topics already in the response, each with its list of partitions still to be filled."""
 
     def allowed(self, name: str) -> bool:
         """Return whether the client may describe the topic."""
@@ -272,8 +270,7 @@ class _View:
 
 
 class Operations(NamedTuple):
-    """This tells whether a Metadata request wants the authorized operations on topics and on the
-    cluster (KIP-430)."""
+    """Whether a request wants the authorized operations on topics and on the cluster (KIP-430)."""
 
     topics: bool
     cluster: bool
@@ -299,8 +296,7 @@ def handle(
 
 
 class Missing(NamedTuple):
-    """This divides the requested topics that do not exist into those that the client may create and
-    those that it may not."""
+    """The requested topics that do not exist, by whether the client may create them."""
 
     creatable: Sequence[str] = ()
     refused: frozenset[str] = frozenset()
@@ -347,19 +343,20 @@ def _asked_topics(context: RequestContext, request: schema.MetadataRequest) -> l
 
 
 class _Question(NamedTuple):
-    """This holds the parameters of one Metadata request, and gets the response for them from the
-    cache of encoded responses, or builds it."""
+    """The parameters of one Metadata request, for finding its cached response or building it."""
 
     services: DiscoveryServices
     context: RequestContext
     wanted: list[_Wanted] | None
     operations: Operations
     refused: frozenset[str]
-    """These requested topics do not exist, and the client may not create them."""
+    """Requested topics that do not exist, and that the client may not create."""
 
     def answer(self) -> _Answer:
-        """Return the Metadata response at once, unless it is large and not cached. In that case
-        return a pending response, which is built over several iterations of the event loop."""
+        """Return the response at once, unless it is large and not cached.
+
+        In that case it is pending, and is built over several iterations of the event loop.
+        """
         services, key = self.services, self._key()
         guesses, unfinished = LeaderGuesses(services), services.unfinished_topics()
         generation = self._generation(guesses, unfinished)

@@ -18,7 +18,7 @@ large cluster could exhaust the memory."""
 
 
 class MetadataCache:
-    """This is a broker's cache of encoded Metadata responses.
+    """A broker's cache of encoded Metadata responses.
 
     Callers pass a `generation`, a value that changes whenever the metadata or the leaders do. The
     cache is emptied when it gets a new one.
@@ -34,9 +34,7 @@ class MetadataCache:
         self.misses = 0
 
     def find(self, generation: Hashable, question: Hashable) -> EncodedBody | None:
-        """Return the cached Metadata response for `question`, a key that identifies what the
-        request asks for. Return None if there is none for this `generation`, a value that changes
-        whenever the metadata or the leaders do."""
+        """Return the cached response, if any. `question` identifies what the request asks for."""
         body = self._bodies.get(question) if generation == self._generation else None
         self.hits += body is not None
         return body

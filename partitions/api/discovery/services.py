@@ -17,8 +17,7 @@ from partitions.coordinators.transactions.coordinators import TransactionCoordin
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DiscoveryServices(BaseServices):
-    """This gives discovery handlers access to the leaders, the coordinators and the creation of
-    topics."""
+    """What discovery handlers may use: the leaders, the coordinators and the creation of topics."""
 
     node_id: int
     cluster_id: str

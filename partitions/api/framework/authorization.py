@@ -61,16 +61,14 @@ _GROUP_OPERATIONS = (
 
 @dataclass(slots=True)
 class Access:
-    """This asks the authorizer, and records refusals in the audit log. If a check raises an
-    exception, access is denied."""
+    """Asks the authorizer, and records refusals in the audit log. A check that raises denies."""
 
     authorizer: Authorizer
     audit: AuditLog
     boundary: Boundary
 
     def is_allowed(self, context: RequestContext, operation: Operation, resource: Resource) -> bool:
-        """Check a permission without logging a refusal. Use this to filter lists, and to compute
-        authorized operations."""
+        """Check a permission without logging a refusal, for lists and authorized operations."""
         try:
             return self.authorizer.authorize(context, operation, resource)
         except Exception as error:

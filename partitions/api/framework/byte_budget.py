@@ -14,8 +14,7 @@ NOBODY = ""
 
 
 class ByteBudget:
-    """This counts the bytes in use for each client address, and notifies waiting callers when there
-    is space.
+    """Counts the bytes in use for each client address, and notifies waiters when there is space.
 
     `take` never fails, because a response that exists must be sent. Callers check `available`
     before they create a large one, so the overdraft is at most one item for each caller. When the
@@ -31,13 +30,12 @@ class ByteBudget:
     __slots__ = ("_crowding", "_held", "_waiting", "limit", "used")
 
     def __init__(self, limit: int) -> None:
-        """Create a memory limit of `limit` bytes for all client connections together, with no bytes
-        in use."""
+        """`limit` is in bytes, for all connections together."""
         self.limit = limit
         self.used = 0
         self._held: dict[str, int] = {}
         self._crowding: set[str] = set()
-        """These client addresses each use at least their share (one half) of the memory limit."""
+        """The addresses that use at least their share, half of the limit."""
         self._waiting: dict[int, tuple[str, Callable[[], None]]] = {}
 
     def available(self, address: str) -> int:

@@ -19,12 +19,12 @@ from partitions.security import Principal
 from raftlog.types import Buffer
 
 R = TypeVar("R")
-"""This is the type of a handler's response."""
+"""A handler's response."""
 P = ParamSpec("P")
 
 
 class RequestContext(NamedTuple):
-    """This tells a handler who sent a request, over which connection, in which version and when."""
+    """Who sent a request, over which connection, in which version and when."""
 
     principal: Principal
     listener: str
@@ -34,21 +34,21 @@ class RequestContext(NamedTuple):
     api_version: int
     connection_id: int
     sequence: int
-    """This numbers the requests of one connection, starting at 0."""
+    """The request's number within its connection, from 0."""
     received_us: int
-    """This is the monotonic time at which the request was decoded."""
+    """The monotonic time at which the request was decoded."""
     on_fault: Callable[[int, Exception], None]
-    """A handler calls this with the API key and an unexpected exception. It closes the client's
-    connection, and reports the exception to the process's handler of unexpected exceptions
-    (`Boundary`)."""
+    """Takes the API key and an unexpected exception, closes the connection, and reports the
+    exception to the process's `Boundary`."""
     usage: ClientUsage = UNCOUNTED
     """The client's counters, to which a handler adds the bytes of each topic."""
 
 
 def guarded(context: RequestContext, callback: Callable[P, None]) -> Callable[P, None]:
-    """Wrap a callback that continues a client's request, before giving it to the Raft layer, a
-    coordinator or a timer. An exception in it then closes the request's connection, and does not
-    reach the code that invoked the callback."""
+    """Wrap a request's callback, before giving it to the Raft layer, a coordinator or a timer.
+
+    An exception in it then closes the request's connection, and does not reach its caller.
+    """
     return partial(_run_guarded, context, callback)
 
 
@@ -60,18 +60,14 @@ def _run_guarded(context: RequestContext, callback: Callable[..., None], *args: 
 
 
 class EncodedBody(NamedTuple):
-    """This is a response that is already encoded, except for its size and correlation id."""
+    """A response that is already encoded, except for its size and correlation id."""
 
     tail: Buffer
-    """These are the bytes of the encoded response that follow the correlation id: the tagged fields
-    of the response header, and the body."""
+    """The bytes after the correlation id: the header's tagged fields, and the body."""
     errors: Sequence[int] = ()
-    """These are the error codes that occur in the encoded response. `wire.error_finder` collects
-    them from the response before it is encoded."""
+    """The response's error codes, which `wire.error_finder` collects before it is encoded."""
     throttle_at: int | None = None
-    """This is the byte position of the int32 `throttle_time_ms` in the encoded response, counted
-    from the end of the correlation id. It is None if this version of the response lacks the
-    field."""
+    """The byte position of the int32 `throttle_time_ms` in `tail`; None if the version lacks it."""
 
     def throttled(self, throttle_ms: int) -> EncodedBody:
         """Return a copy of the encoded response with another `throttle_time_ms`."""
@@ -83,8 +79,7 @@ class EncodedBody(NamedTuple):
 
 
 class FailedResponse:
-    """A `Pending` resolves to this if building its response raised an exception, because of a bug
-    or a broken disk."""
+    """The result of a `Pending` whose response could not be built: a bug or a broken disk."""
 
     __slots__ = ("error",)
 
@@ -93,15 +88,12 @@ class FailedResponse:
 
 
 class CancellablePending(Pending[R | FailedResponse]):
-    """This is a pending response with resources, such as timers and watches, that are released if
-    the client disconnects."""
+    """A pending response whose timers and watches are released if the client disconnects."""
 
     __slots__ = ()
 
     def resolve_with(self, make: Callable[[], R]) -> None:
-        """Complete this pending response with the result of `make()`. If `make` raises an
-        exception, complete it with a `FailedResponse` instead; the exception does not reach the
-        caller."""
+        """Complete the response with `make()`, or with a `FailedResponse` if that raises."""
         body: R | FailedResponse
         try:
             body = make()
@@ -110,15 +102,15 @@ class CancellablePending(Pending[R | FailedResponse]):
         self.resolve(body)
 
     def cancel(self) -> None:
-        """Abandon this pending response, because nobody needs it any more, for example after the
-        client has disconnected. A subclass that overrides this must not complete the response, and
-        must tolerate a call after it was completed."""
+        """Abandon the response, for example because the client has disconnected.
+
+        An override must not complete the response, and must tolerate a call after its completion.
+        """
         self.done = True
 
 
 class CloseConnection(Exception):
-    """A handler raises this to close the connection instead of responding. The text is one sentence
-    for the log."""
+    """Raised by a handler to close the connection. The text is one sentence for the log."""
 
 
 Answer: TypeAlias = R | EncodedBody | Pending[R] | CancellablePending[R] | None

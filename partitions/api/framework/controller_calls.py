@@ -27,7 +27,7 @@ QUOTA_MESSAGE = (
 
 
 class Result(Protocol):
-    """This is a response, or its part for one item, that has an error code and an error message."""
+    """A response, or its part for one item, that has an error code and an error message."""
 
     error_code: int
     error_message: str | None
@@ -35,13 +35,11 @@ class Result(Protocol):
 
 A = TypeVar("A", bound=Result)
 Show = Callable[[A, Mapping[str, Any]], None]
-"""This is the type of a function that copies what the controller has returned for one successful
-item of a request (such as a new topic's id) into that item's part of the response."""
+"""Copies the controller's values for a successful item, such as a topic's id, into its result."""
 
 
 class RequestItems(Generic[A]):
-    """This collects the items of an admin request (such as its topics or ACLs): the result of each,
-    and which of them are to be forwarded to the controller.
+    """The items of an admin request, such as topics or ACLs, and which go to the controller.
 
     `answers` has every item's result, in the order of the request. `open`, `asked` and `subjects`
     are parallel lists with the result, the arguments and the audit log's text of each item to
@@ -57,9 +55,10 @@ class RequestItems(Generic[A]):
         self.subjects: list[str] = []
 
     def ask(self, answer: A, item: dict[str, Any], subject: str) -> None:
-        """Queue one item of an admin request, such as a topic to create, to be forwarded to the
-        controller. `answer` is its part of the response. `subject` describes the change for the
-        audit log, and must not contain secrets."""
+        """Queue `item` for the controller, with `answer` as its part of the response.
+
+        `subject` describes the change for the audit log, and must not contain secrets.
+        """
         self.answers.append(answer)
         self.subjects.append(subject)
         self.open.append(answer)
@@ -87,12 +86,10 @@ def fail(answer: Result, code: ErrorCode, message: str | None) -> None:
 
 
 class Mutations(NamedTuple):
-    """This describes how a request that creates or deletes partitions counts against the client's
-    `controller_mutation_rate`."""
+    """How a request that creates or deletes partitions counts for `controller_mutation_rate`."""
 
     partitions: Callable[[Mapping[str, Any]], int]
-    """This function returns how many partitions are created or deleted for one topic of the
-    request, given the arguments that are sent to the controller for that topic."""
+    """Returns how many partitions an item creates or deletes, given the controller's arguments."""
     strict_since: int
     """From this version of the request, a client that is over its `controller_mutation_rate` gets
     THROTTLING_QUOTA_EXCEEDED. With older versions, the request is carried out, and the client is
@@ -100,8 +97,7 @@ class Mutations(NamedTuple):
 
 
 class ControllerCall(CancellablePending[R], Generic[A, R]):
-    """This is the pending response to an admin request that was forwarded to the controller. It is
-    completed when the controller has replied, or at the timeout."""
+    """The pending response to a forwarded request, until the controller's reply or the timeout."""
 
     __slots__ = ("_body", "_items", "_record", "_show", "_timeout")
 
@@ -174,8 +170,7 @@ class ControllerCall(CancellablePending[R], Generic[A, R]):
 
 @dataclass(frozen=True, slots=True)
 class ControllerCalls:
-    """This forwards clients' admin requests to the controller. It enforces each client's quota on
-    how many partitions it may create and delete (`controller_mutation_rate`)."""
+    """Forwards admin requests to the controller, and enforces `controller_mutation_rate`."""
 
     reactor: Reactor
     timeouts: Timeouts

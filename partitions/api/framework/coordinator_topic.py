@@ -21,8 +21,7 @@ WAITING_MAX = 10_000
 
 
 class CoordinatorTopic:
-    """This creates one of the coordinators' internal topics, such as `__consumer_offsets`, when a
-    request first needs it. Concurrent requests share one creation."""
+    """Creates a coordinator's internal topic on first use. Concurrent requests share a creation."""
 
     def __init__(
         self,
@@ -77,8 +76,7 @@ class CoordinatorTopic:
 
 
 class CoordinatorTopics(NamedTuple):
-    """This holds the objects that create `__consumer_offsets`, `__transaction_state` and
-    `__share_group_state` on demand. FindCoordinator's `key_type` is an index into this tuple."""
+    """The creators of the coordinators' topics, indexed by FindCoordinator's `key_type`."""
 
     offsets: CoordinatorTopic
     transactions: CoordinatorTopic
@@ -88,8 +86,6 @@ class CoordinatorTopics(NamedTuple):
     def of(
         cls, live: LiveSettings, image: Callable[[], MetadataImage], calls: ControllerCalls
     ) -> CoordinatorTopics:
-        """Create the three objects with which a broker creates `__consumer_offsets`,
-        `__transaction_state` and `__share_group_state` on demand."""
         topic = partial(CoordinatorTopic, live=live, image=image, calls=calls)
         return cls(
             offsets=topic(CONSUMER_OFFSETS, "consumer groups", "offsets.topic"),

@@ -14,10 +14,9 @@ from partitions.api.framework.context import Answer, CancellablePending, R, Requ
 from raftlog.timeouts import Timeout, Timeouts
 
 TIMEOUT_MS_MAX = 120_000
-"""A broker waits at most this many milliseconds for a write, even if the client's request sets a
-longer timeout."""
+"""The longest wait for a write, even if the request sets a longer timeout."""
 AT_ONCE_MS = 500
-"""A write request that sets a timeout of 0 gets this many milliseconds instead.
+"""The timeout of a write request that sets 0 or less.
 
 Clients expect a result even then, because a Kafka broker writes before it checks the time. Here a
 result needs a Raft commit, which takes a moment.
@@ -32,8 +31,7 @@ def write_due_us(context: RequestContext, timeout_ms: int) -> int:
 
 
 class Gather(CancellablePending[R]):
-    """This is a pending response that is sent when the results for all its parts (such as the
-    partitions of a request) have arrived, or at a timeout.
+    """A pending response that is sent when all its parts have arrived, or at a timeout.
 
     Call `expect` and `arrived` once for each part, and `start` once. A part may arrive before
     `start`. A Gather that is never started, because its handler failed, ignores all parts.
@@ -48,14 +46,14 @@ class Gather(CancellablePending[R]):
         self._missing = 0
 
     def expect(self) -> None:
-        """Make the response wait for one more result, such as that of one partition. Call `arrived`
-        when that result is there."""
+        """Make the response wait for one more part."""
         self._missing += 1
 
     def start(self, body: R, timeouts: Timeouts, when_us: int) -> Answer[R]:
-        """Return the response `body` at once if all expected results have arrived. Otherwise return
-        this object as a pending response, which sends `body` after the last result, or at the
-        deadline `when_us`."""
+        """Return `body` at once if all parts have arrived, and otherwise this pending response.
+
+        It then sends `body` after the last part, or at the deadline `when_us`.
+        """
         if self._missing == 0:
             return self.finish(body)
         self._finish = partial(self.finish, body)
@@ -63,21 +61,18 @@ class Gather(CancellablePending[R]):
         return self
 
     def arrived(self) -> None:
-        """Report that one of the results announced with `expect` has been written into the
-        response. Call this exactly once for each; the last one completes the response."""
+        """Report that a part has been written into the response. The last one completes it."""
         self._missing -= 1
         if self._missing == 0 and self._timeout is not None and not self.done:
             self._timeout.cancel()
             self._complete()
 
     def finish(self, body: R) -> R:
-        """Return the response to send, once all results have arrived or the timeout has passed. By
-        default that is `body` unchanged; subclasses override this to add final fields."""
+        """Return the response to send. Subclasses override this to add final fields."""
         return body
 
     def cancel(self) -> None:
-        """Abandon the pending response: cancel its timeout, and ignore the results that still
-        arrive."""
+        """Abandon the response, and ignore the parts that still arrive."""
         if self._timeout is not None:
             self._timeout.cancel()
         self._finish = None

@@ -20,17 +20,14 @@ from raftlog.types import ReplicaId
 
 BATCH_BYTES_MAX: Final = FRAME_BYTES_MAX - 1024
 APPEND: Final = tuple_of(topic_id=Id(16), partition=Int(0, 2**31 - 1), batch=Bytes(BATCH_BYTES_MAX))
-"""This is the CBOR schema for the arguments of an RPC that asks a partition's leader to append a
-batch."""
+"""The arguments of an RPC that asks a partition's leader to append a batch."""
 
 Reply = Callable[[Sequence[int] | KafkaError], None]
-"""This is the type of a callback that receives the reply to an RPC sent to a partition's leader: a
-list of integers, or an error."""
+"""A callback for the leader's reply."""
 
 
 class LeaderOperation:
-    """This implements both sides of one broker-to-broker RPC that runs on a partition's leader: it
-    sends the calls, and serves those that arrive.
+    """Both sides of one broker-to-broker RPC that runs on a partition's leader.
 
     It never retries a call, because only the caller knows whether that is safe.
     """

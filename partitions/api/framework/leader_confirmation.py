@@ -1,5 +1,4 @@
-"""Confirms the leadership of replicas that have not heard from a majority lately, before they serve
-a read.
+"""Confirms, before a read, the leaders that have not heard from a majority lately.
 
 Such a leader may have been deposed without noticing, because it was partitioned or paused. A client
 that comes from the next leader would see the high watermark go back. `Partitions.unheard` finds
@@ -35,9 +34,11 @@ def confirm(
     replicas: list[Replica],
     on_done: Callable[[set[int]], None],
 ) -> None:
-    """Check with a majority of each Raft group that the `replicas` on this broker are still its
-    leaders. `on_done` runs once, later, with the ids of the groups for which that failed. A leader
-    that gets no replies gives up after an election timeout."""
+    """Check with a majority of each Raft group that `replicas` still lead.
+
+    `on_done` runs once, later, with the ids of the groups for which that failed. A leader that gets
+    no replies gives up after an election timeout.
+    """
     if len(replicas) <= CONFIRMED_AT_ONCE_MAX:
         _ask_voters(replicas, set(), on_done)
     else:
@@ -86,8 +87,6 @@ def _ask_voters(
 
 
 def not_confirmed() -> KafkaError:
-    """Build the error for a partition whose leadership on this broker was not confirmed by a
-    majority."""
     return KafkaError(
         ErrorCode.NOT_LEADER_OR_FOLLOWER,
         "a majority of the replicas does not confirm that this broker leads; refresh the metadata",

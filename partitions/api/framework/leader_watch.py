@@ -9,9 +9,11 @@ from raftlog.seams import Reactor, Timer
 
 
 class LeaderWatch:
-    """This runs a callback when any partition's leader changes, or when a deadline passes. The
-    callback must then call `stop`, or `until` to wait again; otherwise the other of the two events
-    would run it a second time."""
+    """Runs a callback when any partition's leader changes, or when a deadline passes.
+
+    The callback must then call `stop`, or `until` to wait again; otherwise the other of the two
+    events would run it a second time.
+    """
 
     __slots__ = ("_forget", "_partitions", "_reactor", "_timer")
 

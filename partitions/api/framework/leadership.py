@@ -27,9 +27,7 @@ _E_co = TypeVar("_E_co", covariant=True)
 
 
 class NodeEndpoint(Protocol[_E_co]):
-    """This is the type of a constructor that builds a response's entry for one broker's address
-    (KIP-951). Produce, Fetch and other responses each have their own class `NodeEndpoint` with
-    these fields."""
+    """The constructor of a broker's address (KIP-951); each response has its own class for it."""
 
     def __call__(self, *, node_id: int, host: str, port: int, rack: str | None) -> _E_co: ...
 
@@ -46,17 +44,17 @@ def asked_topic(image: MetadataImage, name: str, topic_id: bytes | None) -> Topi
 
 
 class PartitionState(NamedTuple):
-    """This is a partition's state as Metadata and other descriptions report it to clients."""
+    """A partition's state as Metadata and other descriptions report it to clients."""
 
     nodes: tuple[int, ...]
-    """These are the brokers with a replica of the partition, the preferred leader first."""
+    """The brokers with a replica, the preferred leader first."""
     offline: frozenset[int]
-    """These are the ids of the brokers whose replica of the partition is unavailable: the broker is
-    down, or the replica is offline or was lost when the broker's data directory was replaced."""
+    """The brokers whose replica is unavailable: the broker is down, or the replica is offline or
+    was lost when the data directory was replaced."""
     leader: Leader | None
-    """This is None if this broker knows no live leader of the partition."""
+    """None if this broker knows no live leader."""
     in_sync: list[int]
-    """This is Kafka's `isr`. A replica that a reassignment adds is listed once the reassignment is
+    """Kafka's `isr`. A replica that a reassignment adds is listed once the reassignment is
     complete, or if it leads."""
 
 
@@ -71,8 +69,7 @@ def endpoint(broker: BrokerImage, listener: str) -> AdvertisedListener | None:
 
 @dataclass(frozen=True, slots=True)
 class PartitionLeadership:
-    """This looks up the leaders and replicas of partitions, to serve clients and to direct them to
-    the right broker."""
+    """Looks up leaders and replicas, to serve clients or direct them to the right broker."""
 
     _node_id: int
     _image: Callable[[], MetadataImage]

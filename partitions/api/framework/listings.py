@@ -28,8 +28,8 @@ C = TypeVar("C", bound=PartitionCoordinator)
 M = TypeVar("M", bound=wire.Message)
 R = TypeVar("R", bound=wire.Response)
 Rows: TypeAlias = Iterator[M | None]
-"""This yields the rows of a listing. It yields None for each id that it examines without producing
-a row, so that this work counts towards a step too. It may raise KafkaError."""
+"""The rows of a listing, with None for each id that was examined without giving a row, so that this
+work counts towards a step too. May raise KafkaError."""
 
 
 def while_active(coordinators: Iterable[C]) -> Iterator[C]:

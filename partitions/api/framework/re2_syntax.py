@@ -14,30 +14,29 @@ from dataclasses import dataclass, field
 from typing import Final
 
 ALPHABET: Final = frozenset(string.ascii_letters + string.digits + "._-")
-"""These are the characters that a topic's name may contain."""
+"""The characters that a topic's name may contain."""
 WORD: Final = ALPHABET - {".", "-"}
 REPETITIONS_MAX: Final = 1000
-"""This is the largest count that a repetition such as `x{2,5}` may have."""
+"""The largest count in a repetition such as `x{2,5}`."""
 
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Sequence:
-    """This node of a regular expression matches its items one after the other."""
+    """Matches its items one after the other."""
 
     items: list[Node]
 
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Alternatives:
-    """This node of a regular expression matches any one of its items."""
+    """Matches any one of its items."""
 
     items: list[Node]
 
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Repetition:
-    """This node of a regular expression matches its item `least` to `most` times. `most` is None if
-    there is no limit."""
+    """Matches its item `least` to `most` times. `most` is None if there is no limit."""
 
     item: Node
     least: int
@@ -45,9 +44,8 @@ class Repetition:
 
 
 Node = frozenset[str] | str | Sequence | Alternatives | Repetition
-"""This is a node in the syntax tree of a regular expression. A frozenset matches any one of its
-characters. A string is an assertion such as a word boundary, named by the letter of its escape: A,
-z, b or B."""
+"""A node of the syntax tree. A frozenset matches any one of its characters. A string is an
+assertion such as a word boundary, named by the letter of its escape: A, z, b or B."""
 
 _LETTERS: Final = frozenset(string.ascii_letters)
 _NONE: Final = frozenset[str]()
@@ -69,11 +67,10 @@ _POSIX: Final = {
     "xdigit": frozenset(string.hexdigits),
 }
 _SCRIPTS: Final = {"Latin": _LETTERS, "Common": _POSIX["ascii"] - _LETTERS}
-"""This maps the Unicode scripts Latin and Common, which a regular expression may name as a
-character class, to their ASCII characters. No other script contains any."""
+"""The ASCII characters of each Unicode script. No other script has any."""
 _CATEGORY: Final = re.compile(r"C[cfos]?|L[lmotu]?|M[cen]?|N[dlo]?|P[cdefios]?|S[ckmo]?|Z[lps]?")
 _FOLDED: Final = {"\u017f": "s", "\u212a": "k"}
-"""These characters outside ASCII equal an ASCII letter if case is ignored."""
+"""The characters outside ASCII that equal an ASCII letter if case is ignored."""
 _CONTROLS: Final = dict(zip("afnrtv", "\a\f\n\r\t\v", strict=True))
 _OPERATORS: Final = {"*": (0, None), "+": (1, None), "?": (0, 1)}
 
@@ -99,8 +96,7 @@ def parse(pattern: str, alphabet: frozenset[str] = ALPHABET) -> tuple[Node, set[
 
 @dataclass(slots=True)
 class _Group:
-    """This is a parenthesized group of the pattern whose closing parenthesis has not been read
-    yet."""
+    """A group whose closing parenthesis has not been read yet."""
 
     ignores_case: bool
     alternatives: list[list[Node]] = field(default_factory=lambda: [[]])

@@ -43,14 +43,13 @@ class _Job(NamedTuple):
 
 
 class ResponseQueue:
-    """This is a queue of large responses, which are built one after the other."""
+    """A queue of large responses, which are built one after the other."""
 
     __slots__ = ("_is_busy", "_waiting")
 
     def __init__(self) -> None:
         self._waiting: OrderedDict[Hashable, _Job] = OrderedDict()
-        """These are the queued responses whose building has not begun, keyed by what the request
-        asks for. Requests with the same key share one response."""
+        """Responses not yet begun, by what is asked. Requests with the same key share one."""
         self._is_busy = False
 
     def add(

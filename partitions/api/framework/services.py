@@ -32,14 +32,12 @@ from raftlog.types import ReplicaId
 
 
 class ApiSettings:
-    """This caches the broker settings that handlers read on every request, for which `LiveSettings`
-    is too slow."""
+    """Caches the settings that handlers read on every request, as `LiveSettings` is too slow."""
 
     def __init__(self, live: LiveSettings) -> None:
         self._live = live
         self.fetch_partitions_max = 10_000
-        """One Fetch may name at most this many partitions, which limits the memory of a long
-        poll."""
+        """The most partitions that one Fetch may name, which limits the memory of a long poll."""
         self.refresh()
 
     def refresh(self) -> None:
@@ -67,53 +65,50 @@ class ApiSettings:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BaseServices:
-    """These are the parts of the broker that every API handler may use. Each package of handlers,
-    such as `data` or `admin`, adds further fields in a subclass in its own `services` module."""
+    """What every handler may use of the broker. Each family's `services` module has a subclass."""
 
     reactor: Reactor
     timeouts: Timeouts
     image: Callable[[], MetadataImage]
-    """This returns the newest metadata image that this broker has."""
+    """Returns the newest metadata image that this broker has."""
     settings: ApiSettings
     access: Access
 
 
 class ItemOutcome(NamedTuple):
-    """This is the controller's result for one item of a request, such as one topic."""
+    """The controller's result for one item of a request, such as one topic."""
 
     error: ErrorCode
     message: str | None = None
     values: Mapping[str, Any] = {}
-    """These are the named values that the controller returns for a successful item of a request,
-    such as a new topic's id. `metadata.quorum.controller_operations` lists them for each
-    operation."""
+    """What a successful item returns, such as a new topic's id.
+    `metadata.quorum.controller_operations` lists the names for each operation."""
 
 
 class ControllerReply(NamedTuple):
-    """This is the controller's reply to one call, with a result for each item."""
+    """The controller's reply to one call, with a result for each item."""
 
     error: ErrorCode
-    """This is NONE, or the reason why the whole call has no result, such as NOT_CONTROLLER or
-    REQUEST_TIMED_OUT."""
+    """NONE, or why the whole call has no result, such as NOT_CONTROLLER or REQUEST_TIMED_OUT."""
     message: str | None = None
     items: tuple[ItemOutcome, ...] = ()
-    """There is one result for each item, in the order of the request, or none if `error` is set."""
+    """In the order of the request; empty if `error` is set."""
 
 
 class ProducerIdReply(NamedTuple):
-    """This holds a newly allocated producer id, or the error that prevented the allocation."""
+    """A newly allocated producer id, or the error that prevented the allocation."""
 
     error: ErrorCode
     producer_id: int = -1
 
 
 class QuorumReply(NamedTuple):
-    """This holds the controller's description of the metadata quorum, or an error."""
+    """The controller's description of the metadata quorum, or an error."""
 
     error: ErrorCode
     message: str | None = None
     view: QuorumView | None = None
-    """This describes the metadata quorum. It is None if `error` is set."""
+    """None if `error` is set."""
 
 
 OnAllowed = Callable[[int], None]
@@ -189,8 +184,10 @@ class Partitions(Protocol):
 
     @property
     def leaders_version(self) -> int:
-        """This number changes whenever this broker learns of a change in partitions' leaders, in
-        their out-of-sync or offline replicas, or in which brokers it is connected to."""
+        """A number that changes with what this broker knows of the partitions.
+
+        That covers their leaders, their out-of-sync or offline replicas, and the connected brokers.
+        """
 
     @property
     def readers(self) -> ReadPool:
@@ -297,4 +294,4 @@ class Configs(Protocol):
 
     @property
     def loggers(self) -> Loggers:
-        """This gives access to the log levels of this process."""
+        """The log levels of this process."""

@@ -45,19 +45,19 @@ def new_topic(
 
 
 class TopicCreation:
-    """This asks the controller to create topics that requests need, such as the unknown topics of a
-    Metadata request. It asks only once for each topic, even if concurrent requests need it."""
+    """Asks the controller for topics that requests need, such as unknown ones in Metadata.
+
+    It asks only once for each topic, even if concurrent requests need it.
+    """
 
     def __init__(self, calls: ControllerCalls, problem: str, **details: str) -> None:
-        """`problem` and `details` are the message and the fields that are logged when a topic
-        cannot be created."""
+        """`problem` and `details` are the message and the fields to log if a creation fails."""
         self._calls = calls
         self._problem = problem
         self._details = details
         self._making: set[str] = set()
         self._logged = ("", 0)
-        """This is the last error of an automatic topic creation that was logged, and the time at
-        which it was logged."""
+        """The last error that was logged, and when."""
 
     @property
     def making(self) -> Collection[str]:

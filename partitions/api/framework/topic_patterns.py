@@ -39,7 +39,7 @@ have at most `ID_CHARACTERS_MAX` characters in total, and `ALPHABET_MAX` distinc
 Otherwise the request is refused."""
 _LOOKUPS_PER_STEP: Final = 8
 _EDGE: Final = ""
-"""This pseudo-character stands for the start or the end of a name."""
+"""A pseudo-character for the start or the end of a name."""
 _MATCHED: Final = -1
 """The matcher numbers the positions within a regular expression. This number stands for the end of
 the whole expression, where a match is complete."""
@@ -86,16 +86,14 @@ def _matching(
 
 
 class _State(NamedTuple):
-    """This is a state of the DFA that matches a regular expression. It consists of all positions in
-    the expression that the characters read so far can lead to."""
+    """A state of the DFA: all positions in the expression that the input so far can lead to."""
 
     positions: frozenset[int]
     previous: str
-    """This represents the last character read, for assertions such as word boundaries. It only
-    distinguishes a word character, any other character, and the start of the name."""
+    """The last character read, for assertions such as word boundaries. It only distinguishes a word
+    character, any other character, and the start of the name."""
     following: dict[str, int]
-    """This caches the transitions of this DFA state: it maps each character that has been read in
-    this state to the number of the next state."""
+    """The transitions found so far: the number of the next state, by character."""
 
 
 class _Automaton:
@@ -105,15 +103,13 @@ class _Automaton:
         self._steps = steps
         self._alike = _representatives([WORD, *sets], alphabet)
         self._positions: list[tuple[Node, int, int]] = []
-        """This lists the positions within the regular expression (the NFA's states), indexed by
-        their numbers. Each is a node of the syntax tree, how many of its items or repetitions are
-        already matched, and the position that follows the node."""
+        """The NFA's states, by number. Each is a node of the syntax tree, how many of its items or
+        repetitions are already matched, and the position that follows the node."""
         self._position_numbers: dict[tuple[Node, int, int], int] = {}
         self._moves: dict[tuple[int, str, str], list[int]] = {}
         start = frozenset([self._position(expression, 0, _MATCHED)])
         self._states = [_State(frozenset(), _EDGE, {}), _State(start, _EDGE, {})]
-        """These are the states of the DFA that have been built so far, indexed by their numbers.
-        State 0 is the dead state, from which nothing matches, and state 1 is the start."""
+        """The DFA's states so far, by number. Nothing matches from 0, and 1 is the start."""
         self._state_numbers: dict[tuple[frozenset[int], str], int] = {}
 
     def matches(self, name: str) -> bool:

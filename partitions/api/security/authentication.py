@@ -38,22 +38,22 @@ BARE: Final = -1
 
 
 class BareToken(NamedTuple):
-    """This is a SASL message without a Kafka header, as both sides send it after version 0 of
-    SaslHandshake."""
+    """A SASL message without a Kafka header, as both sides send after SaslHandshake version 0."""
 
     auth_bytes: bytes | None
-    """This is the SASL mechanism's message. If it is None, no frame is sent."""
+    """The mechanism's message. If it is None, no frame is sent."""
     error_code: int = 0
-    """This error code is only counted in the metrics. It is not sent, since a SASL message without
-    a Kafka header has no field for it."""
+    """Only counted in the metrics, since a bare token has no field for it."""
 
 
 _Reply = sasl_authenticate.SaslAuthenticateResponse | BareToken
 
 
 class _Refusal(CancellablePending[R]):
-    """This sends an authentication error after a delay, which slows down password guessing, and
-    then closes the connection."""
+    """Sends an authentication error after a delay, and then closes the connection.
+
+    The delay slows down password guessing.
+    """
 
     __slots__ = ("_body", "_connection_id", "_reason", "_services", "_timeout")
 
@@ -89,7 +89,7 @@ class _Refusal(CancellablePending[R]):
 
 
 class _Check(CancellablePending[_Reply]):
-    """This is the pending response to a SASL message whose credentials are verified in a thread."""
+    """The pending response to a SASL message whose credentials are verified in a thread."""
 
     __slots__ = ("_context", "_refusal", "_services")
 

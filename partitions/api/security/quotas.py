@@ -19,10 +19,9 @@ from partitions.wire import alter_client_quotas as altering
 from partitions.wire import describe_client_quotas as describing
 
 ENTITY_TYPES: Final[Mapping[str, int]] = {"user": 0, "client-id": 1, "ip": 2}
-"""This maps each of Kafka's types of quota entities to the index of its field in the tuple
-`QuotaEntity`."""
+"""The index in `QuotaEntity` of each of Kafka's entity types."""
 EXACT, DEFAULT, ANY = 0, 1, 2
-"""These are the values of a filter's `match_type`. ANY also matches the default entity."""
+"""The values of a filter's `match_type`. ANY also matches the default entity."""
 
 
 def alter(

@@ -12,8 +12,10 @@ from partitions.security.sasl.authentications import Authentications
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SecurityServices(BaseServices):
-    """This gives the handlers of the security APIs the authentication state of each connection, and
-    access to the controller, which stores credentials, ACLs and quotas."""
+    """What security handlers may use: connections' authentication state, and the controller.
+
+    The controller stores credentials, ACLs and quotas.
+    """
 
     authentications: Authentications
     calls: ControllerCalls

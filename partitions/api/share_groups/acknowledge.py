@@ -31,9 +31,7 @@ OnError = Callable[[KafkaError | None], None]
 
 
 class _Answers(Gather[acks.ShareAcknowledgeResponse]):
-    """This is the pending response to a ShareAcknowledge. It waits for the result of each
-    partition. If a result redirects the client to another leader, that leader's address is
-    added."""
+    """A pending ShareAcknowledge response, with the addresses of leaders that it redirects to."""
 
     __slots__ = ("_context", "_services")
 

@@ -18,14 +18,12 @@ class _Begun(NamedTuple):
 
 
 class BatchParts:
-    """This reassembles record batches that another broker sends in several parts, because they are
-    too large for one RPC. It buffers the parts of each batch until the last one has arrived."""
+    """Reassembles batches that another broker sends in parts, as they are too large for one RPC."""
 
     def __init__(self, reactor: Reactor, bytes_max: int, timeout_us: int) -> None:
-        """Create a buffer that reassembles large batches, which other brokers send in parts.
+        """Buffer at most `bytes_max` bytes of incomplete batches.
 
-        An incomplete batch is dropped if its next part does not arrive within `timeout_us`. All
-        incomplete batches together may have `bytes_max` bytes.
+        A batch is dropped if its next part does not arrive within `timeout_us`.
         """
         self._reactor = reactor
         self._bytes_max = bytes_max

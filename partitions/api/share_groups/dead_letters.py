@@ -59,8 +59,10 @@ _PART = tuple_of(
 
 
 class DeadLetterAccess:
-    """This gives a broker's share groups access to their dead-letter topics. It implements
-    `DeadLetterTopics` of `partitions.coordinators.groups.share.dead_letters`."""
+    """Gives a broker's share groups access to their dead-letter topics.
+
+    It implements `DeadLetterTopics` of `partitions.coordinators.groups.share.dead_letters`.
+    """
 
     def __init__(
         self,

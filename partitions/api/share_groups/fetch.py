@@ -50,8 +50,7 @@ RECORD_LIMIT = 1
 limit on the number of records that it acquires."""
 WAIT_MS_MAX = 300_000
 RESPONSE_BYTES_MAX = 4 * 1024 * 1024
-"""This limits a ShareFetch response, because all its records are read and locked in one iteration
-of the event loop."""
+"""Limited because all records of a response are read and locked in one iteration of the loop."""
 _Request = share_fetch.ShareFetchRequest
 _Response = share_fetch.ShareFetchResponse
 _Fetched = _Response | CancellablePending[_Response]
@@ -142,9 +141,11 @@ def _later(
 
 
 class _Acknowledging(CancellablePending[_Response]):
-    """This is the pending response to a ShareFetch that waits for its acknowledgements to become
-    durable. New records are acquired only afterwards, so that the wait does not use up the time of
-    their acquisition locks."""
+    """The pending response to a ShareFetch that waits for its acknowledgements to be durable.
+
+    New records are acquired only afterwards, so that the wait does not use up the time of their
+    acquisition locks.
+    """
 
     __slots__ = ("_fetch", "_missing", "_pending", "_results", "_timeout")
 
@@ -157,8 +158,10 @@ class _Acknowledging(CancellablePending[_Response]):
         self._pending: CancellablePending[_Response] | None = None
 
     def expect(self, topic_partition: TopicIdPartition) -> None:
-        """Make the ShareFetch wait until the acknowledgements that it carries for this partition
-        are stored. Their result is REQUEST_TIMED_OUT until `acknowledged` reports the real one."""
+        """Wait until this partition's acknowledgements are stored.
+
+        Their result is REQUEST_TIMED_OUT until `acknowledged` reports the real one.
+        """
         text = "it is unknown whether the acknowledgements were stored"
         self._results[topic_partition] = KafkaError(ErrorCode.REQUEST_TIMED_OUT, text)
         self._missing += 1
@@ -248,8 +251,7 @@ def _acknowledge(
 
 
 class _Target:
-    """This holds one partition that a ShareFetch reads: either its leader replica and the share
-    group's delivery state for it, or an error."""
+    """One partition of a ShareFetch: its leader replica and delivery state, or an error."""
 
     __slots__ = ("error", "led", "replica", "topic_partition")
 
@@ -261,15 +263,13 @@ class _Target:
 
     @property
     def window(self) -> SharePartition | None:
-        """Return the share group's delivery state for this partition, or None if it cannot be read
-        now."""
+        """The share group's delivery state for this partition; None if it cannot be read now."""
         led = self.led
         return None if self.error or led is None or led.closed is not None else led.partition
 
 
 class SharePlan:
-    """This is a ShareFetch resolved into its session's partitions, which a long poll can read
-    repeatedly."""
+    """A ShareFetch resolved into its session's partitions, which a long poll reads repeatedly."""
 
     def __init__(
         self,
@@ -292,8 +292,8 @@ class SharePlan:
         self.targets = [
             _Target(topic_partition) for topic_partition in partitions[first:] + partitions[:first]
         ]
-        """These are the partitions of the share session, in the order of reading. The order rotates
-        with the session epoch, so that each partition is sometimes read first."""
+        """In the order of reading, which rotates with the session epoch so that each partition is
+        sometimes first."""
         self.refresh()
 
     def refresh(self) -> None:

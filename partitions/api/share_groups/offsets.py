@@ -49,7 +49,7 @@ _Result = (
 )
 States = dict[ShareKey, ShareProgress]
 Ends = dict[int, int]
-"""This maps each partition's Raft group to the high watermark that its leader has reported."""
+"""The high watermarks that the leaders have reported, by Raft group."""
 
 
 # --- describe
@@ -204,7 +204,7 @@ def refuse_describe(
 
 
 class _Change(Generic[R]):
-    """This serves a request that alters or deletes a share group's offsets.
+    """One request that alters or deletes a share group's offsets.
 
     It starts only when `__share_group_state` exists and this broker's metadata is up to date,
     because a topic may have been created again under the same name, or have gained partitions.
@@ -218,8 +218,7 @@ class _Change(Generic[R]):
         self._gather.expect()
 
     def prepare(self, begin: Done, error: ErrorCode = ErrorCode.NONE) -> None:
-        """Prepare to change a share group's offsets: create `__share_group_state` if necessary, and
-        bring this broker's metadata up to date.
+        """Create `__share_group_state` if necessary, and bring the metadata up to date.
 
         Then call `begin` with NONE, or with an error code if that failed. If `error` is set,
         `begin` gets it at once.

@@ -18,8 +18,7 @@ from partitions.storage.readers.pool import ReadPool
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ShareServices(GroupServices):
-    """This adds to `GroupServices` what share groups need to read from the partitions that this
-    broker leads."""
+    """Adds what share groups need to read from the partitions that this broker leads."""
 
     partitions: Partitions
     leadership: PartitionLeadership

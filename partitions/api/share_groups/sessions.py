@@ -28,13 +28,13 @@ Name = tuple[str, str]
 
 
 class ShareSession:
-    """This is the share session of one member: its connection, its epoch and its partitions."""
+    """One member's share session: its connection, its epoch and its partitions."""
 
     def __init__(self, name: Name, connection: int) -> None:
         self.name = name
         self.connection = connection
         self.epoch = FIRST_EPOCH
-        """This is the session epoch of the member's last request."""
+        """The epoch of the member's last request."""
         self.partitions: dict[TopicIdPartition, None] = {}
 
     def update(self, request: wire.share_fetch.ShareFetchRequest) -> None:
@@ -48,15 +48,15 @@ class ShareSession:
 
 
 class ShareSessions:
-    """This holds all share sessions of a broker, by member and by connection."""
+    """All share sessions of a broker, by member and by connection."""
 
     def __init__(self) -> None:
         self._sessions: dict[Name, ShareSession] = {}
         self._of_connection: dict[int, dict[Name, None]] = {}
         self._members: Counter[str] = Counter()
-        """This counts the sessions of each share group."""
+        """The number of sessions of each share group."""
         self.partitions = 0
-        """This counts the partitions of all share sessions."""
+        """The total over all sessions."""
 
     def __len__(self) -> int:
         return len(self._sessions)

@@ -20,14 +20,12 @@ SHOWN = 3
 
 
 class StreamsTopics:
-    """This creates the internal topics of streams applications for one broker, and remembers recent
-    failures."""
+    """Creates the internal topics of streams applications, and remembers recent failures."""
 
     def __init__(self, services: GroupServices, calls: ControllerCalls) -> None:
         self._services = services
         self._refused: dict[str, tuple[str, int]] = {}
-        """This maps each topic whose creation has failed to the reason and the time of the next
-        attempt."""
+        """By topic: why its creation failed, and the time of the next attempt."""
         self._creation = TopicCreation(
             calls, "cannot create a topic that a streams application needs"
         )

@@ -10,6 +10,6 @@ from partitions.api.streams_groups.internal_topics import StreamsTopics
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class StreamsServices(GroupServices):
-    """This adds the creation of streams applications' internal topics to `GroupServices`."""
+    """Adds the creation of streams applications' internal topics."""
 
     streams_topics: StreamsTopics

@@ -15,8 +15,7 @@ from partitions.errors import ErrorCode, KafkaError
 from partitions.security import Operation, topic_resource, transaction_resource
 
 UNUSED_STATES = ("Dead", "PrepareEpochFence")
-"""These transaction states of Kafka are accepted in the state filter of ListTransactions, but no
-transactional id ever has them in quorate."""
+"""Kafka's states that the filter of ListTransactions accepts, but that never occur here."""
 _BY_LABEL = {status.label: status for status in TransactionStatus}
 
 

@@ -23,9 +23,11 @@ _Response = schema.InitProducerIdResponse
 
 
 class _Allocation(CancellablePending[_Response]):
-    """This is a pending InitProducerId response that waits for a new producer id to be allocated.
-    If the client disconnects meanwhile, the id stays unused, which is harmless since there are
-    2**63 of them."""
+    """A pending InitProducerId response that waits for its producer id.
+
+    If the client disconnects meanwhile, a new id stays unused, which is harmless since there are
+    2**63 of them.
+    """
 
     __slots__ = ("_version",)
 
@@ -34,8 +36,7 @@ class _Allocation(CancellablePending[_Response]):
         self._version = version
 
     def allocated(self, reply: ProducerIdReply) -> None:
-        """Respond with a newly allocated producer id and epoch 0. This is the callback of
-        `allocate_producer_id`."""
+        """Respond with a new producer id and epoch 0; the callback of `allocate_producer_id`."""
         self.answered(reply.error, Producer(reply.producer_id, FIRST_EPOCH))
 
     def answered(self, error: ErrorCode, producer: Producer) -> None:

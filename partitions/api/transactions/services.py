@@ -14,8 +14,7 @@ from partitions.coordinators.transactions.markers import MarkerWriter
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class TransactionServices(BaseServices):
-    """This gives the handlers of the transaction APIs access to this broker's transaction and group
-    coordinators, and lets them write commit and abort markers to the partitions that it leads."""
+    """What transaction handlers may use: the coordinators, and the writer of markers."""
 
     controller: ControllerRequests
     transactions: TransactionCoordinators

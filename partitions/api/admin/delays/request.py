@@ -51,8 +51,7 @@ def _fail(body: _Response, error: KafkaError) -> None:
 
 
 class DelayRequest:
-    """This serves one admin request about a partition of a delay topic (a topic that holds records
-    until they are due, and then delivers them to a target topic).
+    """One admin request about a partition of a delay topic.
 
     The constructor raises KafkaError unless this broker leads the partition, and the topic is a
     delay topic. The request also fails if the leadership changes while it runs.
