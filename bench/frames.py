@@ -46,7 +46,7 @@ def ask(to: Address, request: wire.Request[R], version: int) -> R:
 
 
 def metadata(to: Address, topics: Sequence[str] | None = None) -> wire.metadata.MetadataResponse:
-    """These topics, or all, as one broker knows them."""
+    """Return one broker's metadata for `topics`, or for all topics."""
     with closing(client_of(to)) as client:
         return run(client.metadata(topics, to))
 

@@ -123,8 +123,8 @@ class _Driver:
         self._done = done
         self._goes_on = goes_on
         self._answers = 0
-        """This counts the coroutine's `await`s that have completed. It is thus also the number of
-        the pending one, by which late or repeated results are recognized."""
+        """The number of completed `await`s, and thus the number of the pending one, by which late
+        or repeated results are recognized."""
         self._answer: object = None
         self._is_running = self._has_ended = False
 

@@ -120,7 +120,7 @@ def test_the_functions_whose_calls_are_counted_exist() -> None:
 
 
 def test_what_tests_replace_by_name_is_named_somewhere_else() -> None:
-    """This notices a rename at once, also for the tests that run seldom."""
+    """A rename is noticed at once, also in tests that seldom run."""
     call = r'\b(?:setattr|patch\.object)\(\s*[\w.]+,\s*"(\w+)"'
     files = python_texts()
     words = set(re.findall(r"\w+", re.sub(call, "", "\n".join(files.values()))))

@@ -23,7 +23,7 @@ from raftlog import launcher
 SYNC_US = 2000
 MIB = 2**20
 LASTING = 1
-"""This broker is never restarted, because a restart would hide a leak."""
+"""The broker that is never restarted, because a restart would hide a leak."""
 CHECKED = "checked"
 """The topics that the suite's checkers read from their beginning have this in their names."""
 _WITH_TOPICS = ("queue", "group", "txn", "share")

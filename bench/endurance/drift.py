@@ -34,7 +34,7 @@ RISE_MAX, P99_RISE_MAX = 0.25, 1.0
 
 
 def is_of_the_machine(series: Series) -> bool:
-    """These series only tell whether the others can be judged."""
+    """Return whether the series only tells if the others can be judged."""
     return series.measure in (MACHINE, SPEED)
 
 

@@ -39,7 +39,7 @@ LIMITS = {
     f"{BYTES}: brokers, write-ahead log": 3 * WAL_MIB + WAL_SEGMENT_MIB,
     f"{BYTES}: brokers, store": 3 * 64,
 }
-"""These come and go in large files. They may do anything below their limit, and never exceed it."""
+"""Limits for data that comes and goes in large files. Any growth below the limit is allowed."""
 CAUSES = {
     "*: broker [23]": "it warms up after each restart",
     "*: object store, checked topics": "the checkers read these topics whole at the end",

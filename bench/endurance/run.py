@@ -217,7 +217,7 @@ class _Run:
                 raise _Broken(f"broker {node} {how}: see {node}.log")
 
     async def _sample_processes(self) -> None:
-        """This does not wait for the count of the files, which takes seconds on a busy machine."""
+        """Sample apart from the count of the files, which takes seconds on a busy machine."""
         while (at_s := self._now_s()) < self._plan.seconds:
             self._check_brokers()
             processes = self._cluster.processes() | self._others

@@ -19,7 +19,7 @@ COMPILED, PLAIN = "compiled", "plain"
 EARLIER = "322b3de"
 """The last commit without a compiled build."""
 RELEASE = RELEASES[-1].commit
-"""This release is measured in its compiled build."""
+"""The latest release, which is measured in its compiled build."""
 PLAIN_RELEASE = f"{RELEASE}-plain"
 VARIABLE = "QUORATE_COMPILED"
 """It chooses the build. Brokers of a commit without a compiler refuse to start if it is set."""

@@ -36,7 +36,7 @@ SMALL = 10
 CACHED_S = 2.2
 KEPT_S = 10.2
 KEPT = ("/topics/wide/groups", "/groups?sort=-lag")
-"""These pages share what they have asked for, and keep it for longer."""
+"""The pages that share the results of their requests, and cache them for longer."""
 VALUE = b'{"order": 1234567, "text": "%b"}' % (b"lorem ipsum " * 80)
 PER_BATCH = 500
 PAGES = (

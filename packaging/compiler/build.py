@@ -46,7 +46,7 @@ GENERATED_FLAGS: Final = ("-Og", "-include", "quick.h")
 """The modules' code mostly calls Python's functions, so `-O1` would double the time of the build
 for little gain."""
 RUNTIME_FLAGS: Final = ("-O1",)
-"""These few files have the small functions that all modules call."""
+"""For the few files with the small functions that all modules call."""
 UNIT_BYTES: Final = 3_000_000
 """C for one run of the compiler. Each run reads all declarations."""
 JOBS_MAX: Final = 16

@@ -91,7 +91,7 @@ GUARDED = {
 }
 """Other commands that need a permission."""
 OPEN = ("topic list", "group list", "txn list", "broker list")
-"""These show what the user may describe."""
+"""Commands that show only what the user may describe."""
 ELSEWHERE = {
     "librdkafka cannot be simulated; see the last tests": ("produce", "consume", "bench"),
     "it runs on trio, and has the errors of `partitions.copy`": (

@@ -45,7 +45,7 @@ OTHER_VERBS = {
 }
 """Why a command has none of the usual verbs. A new one needs a reason here."""
 OWN_VERBS = ("meta", "jepsen")
-"""These have the verbs of etcdctl, and of Jepsen."""
+"""Command groups with the verbs of etcdctl and of Jepsen."""
 
 DELETES_OR_MOVES = re.compile(
     r"delete.*|del|remove|unset|revoke.*|trim|prune|purge|compact|abort|reset-.*|resume"

@@ -67,8 +67,8 @@ TESTS = (
 )
 """Those that talk to a cluster, but for SASL's; each line is run in a process of its own."""
 ATTEMPTS = {"Test848RegexBrokerResolves": 4}
-"""This test has a race of its own. It stops polling when any two topics have given records, and
-fails if `__consumer_offsets`, which it also subscribes to, was one of them."""
+"""Attempts for a test with a race of its own. It stops polling when any two topics have given
+records, and fails if `__consumer_offsets`, which it also subscribes to, was one of them."""
 
 
 def install() -> None:

@@ -68,7 +68,7 @@ def is_found_by_time(broker: Broker, topic: str) -> bool:
 
 
 def compact_again(broker: Broker) -> None:
-    """This also writes the true times into compacted files."""
+    """Compact the table, which also writes the true times into compacted files."""
     before = reading.partition(broker, "table", 0)["records"]
     latest = sorted({ast.literal_eval(each[2])[0]: each for each in before}.values())
     broker.quorate("topic", "compact", "table", "--now")

@@ -15,7 +15,7 @@ from tests.pages.reader import SOON_S, block_of, follow, reading
 pytestmark = [pytest.mark.live, pytest.mark.soak]
 
 FAILOVER = ("kafka.kill_leader", "pytest -q test_failover.py")
-"""These texts identify the README's blocks with the test file and with the command that runs it."""
+"""Texts that identify the README's blocks with the test file and with the command that runs it."""
 
 
 def test_install(tmp_path):

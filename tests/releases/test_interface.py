@@ -1,4 +1,4 @@
-"""This tree offers programs everything that each release did."""
+"""Checks that the current code still offers programs everything that each release did."""
 
 from __future__ import annotations
 

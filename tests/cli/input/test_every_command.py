@@ -17,7 +17,7 @@ from tests.cli.commands import ALL, FORMER_NAMES, OF_CLUSTERS, OF_REGISTRIES, OF
 
 TLS_HANDSHAKE = b"\x16"
 NEED_MORE = ("backup restore", "container apply", "mirror run")
-"""These connect only once they have a backup, a file or a source. Others have the same options."""
+"""Commands that connect only with a backup, a file or a source. Others have the same options."""
 of_clusters = pytest.mark.parametrize(
     "command", [x for x in OF_CLUSTERS if x.name not in NEED_MORE], ids=lambda each: each.name
 )

@@ -96,7 +96,7 @@ def request(key: int, version: int, topic_id: bytes) -> Any:
 
 
 def _requests_of_missing_features(key: int, topic_id: bytes) -> dict[int, Any]:
-    """These have one item in every array."""
+    """Build the requests with one item in every array."""
     values = {"string": "t", "uuid": topic_id, "bytes": b"x"}
 
     def value(field: Any, kind: str) -> Any:

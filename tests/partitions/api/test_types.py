@@ -14,7 +14,7 @@ from partitions import api
 UNTYPED = re.compile(r"(?<!\[str, )\bAny\b")
 """The items of calls to the controller are mappings from names to anything."""
 FOR_PEERS = {"leader_calls.py"}
-"""These serve calls of other brokers, which are CBOR without a schema."""
+"""Modules that serve other brokers' calls, which are CBOR without a schema."""
 
 
 def annotations(text: str) -> Iterator[ast.expr]:

@@ -12,7 +12,7 @@ from tests.raftlog.sim.mutants.table import BAD_DISKS, STALE_READS, mutant
 
 
 def catch(name: str, invariants: set[str], **how: Any) -> None:
-    """These convict it."""
+    """Register the mutant `name` with the invariants that must catch it."""
     found = mutants.MUTANTS[name]
     mutant(invariants, fault=found.fault, **how)(found.patch)
 
