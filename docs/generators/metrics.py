@@ -6,7 +6,7 @@ import sys
 
 from partitions.ops.exported_metrics import SECTIONS, WORKERS
 from partitions.ops.groups import GROUPS_MAX, OFFSETS_MAX
-from partitions.ops.sources import PARTITIONS_MAX, TOPICS_MAX
+from partitions.ops.partition_metrics import PARTITIONS_MAX, TOPICS_MAX
 from raftlog.metrics.exposition import FIRST_BUCKET, LAST_BUCKET
 from raftlog.metrics.metric import markdown
 

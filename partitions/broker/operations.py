@@ -31,6 +31,7 @@ def sources_of(
         coordinators.groups,
         coordinators.share_states,
         broker.services.share_leader,
+        broker.services.dead_letters,
         coordinators.transactions,
         broker.metadata,
         broker.leader_notices.table.leader,

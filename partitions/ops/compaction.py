@@ -1,60 +1,135 @@
-"""Collects the metrics of log compaction for a scrape."""
+"""The metrics of log compaction."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Container, Iterator
+from collections.abc import Callable, Container
+from typing import NamedTuple
 
-from partitions.replicas.compaction import CompactedPartition, Compactions
-from raftlog.metrics.exposition import MetricRows, Value, one
+from partitions.ops.section import MetricSection
+from partitions.replicas.compaction import CompactedPartition, Compactions, CompactionStatistics
+from raftlog.metrics.exposition import MetricRows, Row, Value
+from raftlog.metrics.metric import PARTITION
 
 PARTITIONS_MAX = 2000
-"""At most this many partitions get per-partition compaction metrics in a scrape."""
+"""Only this many partitions get series of their own."""
 REASON_MAX = 200
 
 
-def rows(compactions: Compactions, running: Container[int]) -> Iterator[MetricRows]:
-    """Yield the log compaction metrics of this broker.
+class _Seen(NamedTuple):
+    sums: CompactionStatistics
+    partitions: list[CompactedPartition]
+    failed: list[CompactedPartition]
+    completed: list[Row]
+    """Each partition's last completed request. It is read first, because a scrape spans several
+    passes of the event loop, and whoever sees a request completed must not get older values in the
+    other metrics."""
+
+
+def rows(compactions: Compactions, running: Container[int]) -> list[MetricRows]:
+    """Return the metrics of `COMPACTION`.
 
     `running` holds the Raft group ids of the broker's current replicas. It filters out deleted
     partitions, which `compactions` remembers until it next examines all replicas.
     """
-    sums = compactions.statistics
     known = [each for group, each in compactions.partitions.items() if group in running]
     failed = [each for each in known if each.failure]
-    yield one("quorate_compactions_total", sums.runs)
-    yield one("quorate_compactions_failed_total", sums.failures)
-    yield one("quorate_compaction_read_bytes_total", sums.bytes_read)
-    yield one("quorate_compaction_saved_bytes_total", sums.bytes_saved)
-    yield one("quorate_compaction_longest_seconds", sums.longest_us / 1e6)
-    yield one("quorate_partitions_uncleanable", len(failed))
-    dirtiest = max([each.dirty_ratio for each in known], default=0.0)
-    yield one("kafka_log_logcleanermanager_max_dirty_percent", int(100 * dirtiest))
-    uncleanable = sum([each.found.dirty_bytes for each in failed])
-    yield one("kafka_log_logcleanermanager_uncleanable_bytes", uncleanable)
-    yield MetricRows(
-        "quorate_partition_uncleanable",
-        lambda: [
-            ((*_name(each), each.failure[:REASON_MAX]), 1) for each in failed[:PARTITIONS_MAX]
-        ],
-    )
-    each_has: dict[str, Callable[[CompactedPartition], Value]] = {
-        # This comes first: a scrape spans several passes of the event loop, and whoever sees a
-        # compaction request completed must not get older values in the other metrics.
-        "compaction_request_timestamp_seconds": lambda each: each.completed_ms / 1e3,
-        "dirty_bytes": lambda each: each.found.dirty_bytes,
-        "dirty_ratio": lambda each: each.dirty_ratio,
-        "compacted_timestamp_seconds": lambda each: each.ended_ms / 1e3,
-        "compaction_seconds": lambda each: each.duration_us / 1e6,
-    }
-    for name, value in each_has.items():
-        yield _of_partitions(f"quorate_partition_{name}", known[:PARTITIONS_MAX], value)
+    completed: list[Row] = [
+        (_labels(each), each.completed_ms / 1e3) for each in known[:PARTITIONS_MAX]
+    ]
+    return COMPACTION.read(_Seen(compactions.statistics, known, failed, completed))
 
 
-def _of_partitions(
-    name: str, partitions: list[CompactedPartition], value: Callable[[CompactedPartition], Value]
-) -> MetricRows:
-    return MetricRows(name, lambda: [(_name(each), value(each)) for each in partitions])
+def _by_partition(value: Callable[[CompactedPartition], Value]) -> Callable[[_Seen], list[Row]]:
+    return lambda seen: [(_labels(each), value(each)) for each in seen.partitions[:PARTITIONS_MAX]]
 
 
-def _name(each: CompactedPartition) -> tuple[str, str]:
+def _failures(seen: _Seen) -> list[Row]:
+    return [
+        ((*_labels(each), each.failure[:REASON_MAX]), 1) for each in seen.failed[:PARTITIONS_MAX]
+    ]
+
+
+def _labels(each: CompactedPartition) -> tuple[str, str]:
     return each.replica.topic, str(each.replica.partition)
+
+
+COMPACTION = MetricSection[_Seen]("Compaction")
+COMPACTION.counter(
+    "quorate_compactions_total", "Compactions that succeeded here.", lambda seen: seen.sums.runs
+)
+COMPACTION.counter(
+    "quorate_compactions_failed_total", "Compactions that failed.", lambda seen: seen.sums.failures
+)
+COMPACTION.counter(
+    "quorate_compaction_read_bytes_total",
+    "Bytes that successful compactions have read. Data that was not compacted before is read "
+    "twice.",
+    lambda seen: seen.sums.bytes_read,
+)
+COMPACTION.counter(
+    "quorate_compaction_saved_bytes_total",
+    "Bytes that compactions have freed: the size of the replaced files minus that of the new ones.",
+    lambda seen: seen.sums.bytes_saved,
+)
+COMPACTION.gauge(
+    "quorate_compaction_longest_seconds",
+    "Duration of the longest successful compaction since the broker's start.",
+    lambda seen: seen.sums.longest_us / 1e6,
+)
+COMPACTION.gauge(
+    "quorate_partitions_uncleanable",
+    "Partitions whose last compaction failed; it is tried again after ten minutes.",
+    lambda seen: len(seen.failed),
+)
+COMPACTION.gauges(
+    "quorate_partition_uncleanable",
+    (*PARTITION, "reason"),
+    "1 for partitions whose last compaction failed, with the reason.",
+    _failures,
+)
+COMPACTION.gauges(
+    "quorate_partition_dirty_bytes",
+    PARTITION,
+    "Bytes that are eligible for compaction, and have never been compacted.",
+    _by_partition(lambda each: each.found.dirty_bytes),
+)
+COMPACTION.gauges(
+    "quorate_partition_dirty_ratio",
+    PARTITION,
+    "Dirty bytes as a share of all bytes that can be compacted; above min.cleanable.dirty.ratio a "
+    "compaction begins.",
+    _by_partition(lambda each: each.dirty_ratio),
+)
+COMPACTION.gauges(
+    "quorate_partition_compacted_timestamp_seconds",
+    PARTITION,
+    "End of the last successful compaction since the broker's start, in seconds since 1970; or 0.",
+    _by_partition(lambda each: each.ended_ms / 1e3),
+)
+COMPACTION.gauges(
+    "quorate_partition_compaction_seconds",
+    PARTITION,
+    "Duration of the last compaction.",
+    _by_partition(lambda each: each.duration_us / 1e6),
+)
+COMPACTION.gauges(
+    "quorate_partition_compaction_request_timestamp_seconds",
+    PARTITION,
+    "The last compaction.requested.ms (`quorate topic compact`) that this replica has carried out, "
+    "in seconds since 1970.",
+    lambda seen: seen.completed,
+)
+COMPACTION.alias("kafka_log_logcleaner_max_clean_time_secs", "quorate_compaction_longest_seconds")
+COMPACTION.alias(
+    "kafka_log_logcleanermanager_uncleanable_partitions_count", "quorate_partitions_uncleanable"
+)
+COMPACTION.gauge(
+    "kafka_log_logcleanermanager_uncleanable_bytes",
+    "Dirty bytes of the partitions whose last compaction failed.",
+    lambda seen: sum([each.found.dirty_bytes for each in seen.failed]),
+)
+COMPACTION.gauge(
+    "kafka_log_logcleanermanager_max_dirty_percent",
+    "The largest dirty ratio of a partition here, in percent.",
+    lambda seen: int(100 * max([each.dirty_ratio for each in seen.partitions], default=0.0)),
+)

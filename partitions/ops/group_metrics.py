@@ -1,189 +1,240 @@
-"""Defines the names, labels and help texts of the metrics of consumer groups and share groups. The
-module `exported_metrics` includes them in its list of all metrics."""
+"""The metrics of consumer groups and share groups, from what `groups` and `share_groups` gather."""
 
 from __future__ import annotations
 
-from partitions.coordinators.groups.share.traffic import GROUPS_MAX
-from raftlog.metrics.metric import PARTITION, Metric, MetricKind, Section, alias
+from collections.abc import Callable, Iterable
+from typing import NamedTuple
 
-KAFKA_COUNTS = "kafka_server_group_coordinator_metrics_{}group_count"
-"""Kafka's metrics that count groups have this name, with the kind of group in the braces."""
+from partitions.coordinators.groups.share.share_partition import AcknowledgeType
+from partitions.coordinators.groups.share.traffic import GROUPS_MAX, GroupTraffic, ShareTraffic
+from partitions.ops.groups import GroupTotals, OffsetAndLag
+from partitions.ops.section import MetricSection, by_label
+from partitions.ops.share_groups import ShareGroupTotals, Window
+from raftlog.metrics.exposition import MetricRows, Row
+from raftlog.metrics.metric import PARTITION
 
-_C, _G = MetricKind.COUNTER, MetricKind.GAUGE
+_BY_PARTITION = ("group", *PARTITION)
 
-_MEMBERS = Metric(
-    "quorate_group_members", _G, ("group",), "Members of the group; 0 if it only has offsets."
+
+class _Seen(NamedTuple):
+    groups: GroupTotals
+    shares: ShareGroupTotals
+    traffic: GroupTraffic
+
+
+def rows(groups: GroupTotals, shares: ShareGroupTotals, traffic: GroupTraffic) -> list[MetricRows]:
+    seen = _Seen(groups, shares, traffic)
+    return [*GROUPS.read(seen), *SHARE_GROUPS.read(seen)]
+
+
+_ReadRows = Callable[[_Seen], Iterable[Row]]
+
+
+def _by_protocol(seen: _Seen) -> list[Row]:
+    assigned = {kind: counts.total() for kind, counts in seen.groups.states.items()}
+    return by_label({"classic": max(0, seen.groups.groups - sum(assigned.values())), **assigned})
+
+
+def _by_state(kind: str) -> _ReadRows:
+    return lambda seen: [((state,), n) for state, n in sorted(seen.groups.states[kind].items())]
+
+
+def _by_position(value: Callable[[OffsetAndLag], int | None]) -> _ReadRows:
+    return lambda seen: (
+        ((each.group, each.topic, str(each.partition)), found)
+        for each in seen.groups.positions
+        if (found := value(each)) is not None
+    )
+
+
+def _by_window(value: Callable[[Window], int]) -> _ReadRows:
+    return lambda seen: [(labels, value(window)) for labels, window in seen.shares.windows.items()]
+
+
+def _by_share_group(value: Callable[[ShareTraffic], int]) -> _ReadRows:
+    return lambda seen: [((group,), value(each)) for group, each in seen.traffic.groups.items()]
+
+
+def _acknowledgements(seen: _Seen) -> list[Row]:
+    groups = seen.traffic.groups.items()
+    return [((group, kind), n) for group, each in groups for kind, n in _by_type(each).items()]
+
+
+def _all_acknowledgements(seen: _Seen) -> list[Row]:
+    total = ShareTraffic()
+    for each in (*seen.traffic.groups.values(), seen.traffic.others):
+        total.acknowledged.update(each.acknowledged)
+    return by_label(_by_type(total))
+
+
+def _by_type(traffic: ShareTraffic) -> dict[str, int]:
+    return {
+        kind.name.capitalize(): traffic.acknowledged[kind]
+        for kind in AcknowledgeType
+        if kind not in (AcknowledgeType.GAP, AcknowledgeType.UNUSED)
+    }
+
+
+GROUPS = MetricSection[_Seen]("Consumer groups")
+GROUPS.gauges(
+    "quorate_group_coordinators",
+    ("state",),
+    "Partitions of `__consumer_offsets` whose groups this broker coordinates: `loading` while it "
+    "reads their log, `active`, or `failed` if the log cannot be read.",
+    lambda seen: by_label(seen.groups.coordinators),
 )
-_OFFSET = Metric(
+GROUPS.gauge(
+    "quorate_groups",
+    "Groups that this broker coordinates. Only a group's coordinator exports the metrics of "
+    "consumer groups, so each group appears once in the cluster.",
+    lambda seen: seen.groups.groups,
+)
+GROUPS.gauges(
+    "kafka_server_group_coordinator_metrics_group_count",
+    ("protocol",),
+    "Groups that this broker coordinates, by the protocol of their members.",
+    _by_protocol,
+)
+GROUPS.gauges(
+    "kafka_server_group_coordinator_metrics_consumer_group_count",
+    ("state",),
+    "Groups of the protocol `consumer`, by their state.",
+    _by_state("consumer"),
+)
+GROUPS.gauges(
+    "kafka_server_group_coordinator_metrics_streams_group_count",
+    ("state",),
+    "Groups of Kafka Streams (`group.protocol=streams`), by their state.",
+    _by_state("streams"),
+)
+GROUPS.gauges(
+    "quorate_group_members",
+    ("group",),
+    "Members of the group; 0 if it only has offsets.",
+    lambda seen: by_label(seen.groups.members),
+)
+GROUPS.gauges(
     "quorate_group_committed_offset",
-    _G,
-    ("group", *PARTITION),
+    _BY_PARTITION,
     "The committed offset: the next one that the group reads.",
+    _by_position(lambda position: position.offset),
 )
-_LAG = Metric(
+GROUPS.gauges(
     "quorate_group_lag",
-    _G,
-    ("group", *PARTITION),
-    "High watermark minus committed offset, as in Kafka: offsets without a record count, "
-    "too. The partition's leader is queried at each scrape; while no replica answers, the "
-    "last answer is used. If the group subscribes to a partition but has not committed "
-    "there, all its records count.",
+    _BY_PARTITION,
+    "High watermark minus committed offset, as in Kafka: offsets without a record count, too. The "
+    "partition's leader is queried at each scrape; while no replica answers, the last answer is "
+    "used. If the group subscribes to a partition but has not committed there, all its records "
+    "count.",
+    _by_position(lambda position: position.lag),
 )
-_CONSUMER = ("consumergroup", *PARTITION)
-
-GROUPS = Section(
-    "Consumer groups",
-    (
-        Metric(
-            "quorate_group_coordinators",
-            _G,
-            ("state",),
-            "Partitions of `__consumer_offsets` whose groups this broker coordinates: `loading` "
-            "while it reads their log, `active`, or `failed` if the log cannot be read.",
-        ),
-        Metric(
-            "quorate_groups",
-            _G,
-            (),
-            "Groups that this broker coordinates. Only a group's coordinator exports the metrics "
-            "of consumer groups, so each group appears once in the cluster.",
-        ),
-        Metric(
-            KAFKA_COUNTS.format(""),
-            _G,
-            ("protocol",),
-            "Groups that this broker coordinates, by the protocol of their members.",
-        ),
-        Metric(
-            KAFKA_COUNTS.format("consumer_"),
-            _G,
-            ("state",),
-            "Groups of the protocol `consumer`, by their state.",
-        ),
-        Metric(
-            KAFKA_COUNTS.format("streams_"),
-            _G,
-            ("state",),
-            "Groups of Kafka Streams (`group.protocol=streams`), by their state.",
-        ),
-        _MEMBERS,
-        _OFFSET,
-        _LAG,
-        Metric(
-            "quorate_group_lag_records",
-            _G,
-            ("group",),
-            "The group's total lag, including partitions that have no series of their own. The "
-            "series without a label is the sum of the groups that have none.",
-        ),
-        Metric(
-            "quorate_group_lags_unknown",
-            _G,
-            (),
-            "Partitions whose lag for a consumer group or share group is unknown, because none of "
-            "their replicas has answered yet.",
-        ),
-        Metric(
-            "quorate_group_rebalances_total",
-            _C,
-            ("group",),
-            "Rebalances since this broker became the group's coordinator. The broker's log has "
-            "their causes.",
-        ),
-        alias("kafka_consumergroup_members", _MEMBERS, ("consumergroup",)),
-        alias("kafka_consumergroup_current_offset", _OFFSET, _CONSUMER),
-        alias("kafka_consumergroup_lag", _LAG, _CONSUMER),
-    ),
+GROUPS.gauges(
+    "quorate_group_lag_records",
+    ("group",),
+    "The group's total lag, including partitions that have no series of their own. The series "
+    "without a label is the sum of the groups that have none.",
+    lambda seen: by_label(seen.groups.lags),
 )
+GROUPS.gauge(
+    "quorate_group_lags_unknown",
+    "Partitions whose lag for a consumer group or share group is unknown, because none of their "
+    "replicas has answered yet.",
+    lambda seen: seen.groups.unknown_lags + seen.shares.unknown_lags,
+)
+GROUPS.counters(
+    "quorate_group_rebalances_total",
+    ("group",),
+    "Rebalances since this broker became the group's coordinator. The broker's log has their "
+    "causes.",
+    lambda seen: by_label(seen.groups.rebalances),
+)
+GROUPS.alias("kafka_consumergroup_members", "quorate_group_members", ("consumergroup",))
+GROUPS.alias(
+    "kafka_consumergroup_current_offset",
+    "quorate_group_committed_offset",
+    ("consumergroup", *PARTITION),
+)
+GROUPS.alias("kafka_consumergroup_lag", "quorate_group_lag", ("consumergroup", *PARTITION))
 
-_SHARED = ("group", *PARTITION)
-
-_ACKNOWLEDGED = Metric(
+SHARE_GROUPS = MetricSection[_Seen]("Share groups")
+SHARE_GROUPS.gauges(
+    "kafka_server_group_coordinator_metrics_share_group_count",
+    ("state",),
+    "Share groups that this broker coordinates, by state. `quorate_group_members` has their "
+    "members.",
+    _by_state("share"),
+)
+SHARE_GROUPS.gauges(
+    "quorate_share_group_lag",
+    _BY_PARTITION,
+    "Offsets that the share group has not finished, as in Kafka: their records are available or "
+    "acquired. Offsets without a record count until a member has read past them. Exported by the "
+    "broker that stores the group's state.",
+    lambda seen: seen.shares.lags.items(),
+)
+SHARE_GROUPS.gauges(
+    "quorate_share_group_locked_records",
+    _BY_PARTITION,
+    "Records that members have currently acquired. This metric and the following ones are exported "
+    "by the partition's leader, the gauges only while members read the partition.",
+    _by_window(lambda window: window.locked),
+)
+SHARE_GROUPS.gauges(
+    "quorate_share_group_redelivered_records",
+    _BY_PARTITION,
+    "Unfinished records that were delivered before: they are acquired again, or wait for "
+    "redelivery.",
+    _by_window(lambda window: window.redelivered),
+)
+SHARE_GROUPS.gauges(
+    "quorate_share_group_backoff_records",
+    _BY_PARTITION,
+    "Records that wait out the backoff after a failed delivery (`share.redelivery.backoff.ms`). "
+    "Also exported after the last member has left.",
+    lambda seen: seen.shares.backoffs.items(),
+)
+SHARE_GROUPS.gauges(
+    "kafka_server_sharepartitionmetrics_inflightmessagecount",
+    _BY_PARTITION,
+    "Records in flight: those that were read for the share group and are not finished. The group's "
+    "`share.partition.max.record.locks` limits them.",
+    _by_window(lambda window: window.length),
+)
+SHARE_GROUPS.counters(
     "quorate_share_group_acknowledgements_total",
-    _C,
     ("group", "type"),
     "Records that members have acknowledged: Accept, Release, Reject or Renew.",
+    _acknowledgements,
 )
-
-SHARE_GROUPS = Section(
-    "Share groups",
-    (
-        Metric(
-            KAFKA_COUNTS.format("share_"),
-            _G,
-            ("state",),
-            "Share groups that this broker coordinates, by state. `quorate_group_members` has "
-            "their members.",
-        ),
-        Metric(
-            "quorate_share_group_lag",
-            _G,
-            _SHARED,
-            "Offsets that the share group has not finished, as in Kafka: their records are "
-            "available or acquired. Offsets without a record count until a member has read past "
-            "them. Exported by the broker that stores the group's state.",
-        ),
-        Metric(
-            "quorate_share_group_locked_records",
-            _G,
-            _SHARED,
-            "Records that members have currently acquired. This metric and the following ones are "
-            "exported by the partition's leader, the gauges only while members read the "
-            "partition.",
-        ),
-        Metric(
-            "quorate_share_group_redelivered_records",
-            _G,
-            _SHARED,
-            "Unfinished records that were delivered before: they are acquired again, or wait for "
-            "redelivery.",
-        ),
-        Metric(
-            "quorate_share_group_backoff_records",
-            _G,
-            _SHARED,
-            "Records that wait out the backoff after a failed delivery "
-            "(`share.redelivery.backoff.ms`). Also exported after the last member has left.",
-        ),
-        Metric(
-            "kafka_server_sharepartitionmetrics_inflightmessagecount",
-            _G,
-            _SHARED,
-            "Records in flight: those that were read for the share group and are not finished. "
-            "The group's `share.partition.max.record.locks` limits them.",
-        ),
-        _ACKNOWLEDGED,
-        Metric(
-            "quorate_share_group_deliveries_total",
-            _C,
-            ("group",),
-            "Records that this broker has delivered to members, including redeliveries. Only the "
-            f"first {GROUPS_MAX} groups have counters, until they are deleted.",
-        ),
-        Metric(
-            "quorate_share_group_lock_timeouts_total",
-            _C,
-            ("group",),
-            "Records whose locks expired before a member acknowledged them.",
-        ),
-        Metric(
-            "quorate_share_group_deleted_offsets_total",
-            _C,
-            ("group",),
-            "Offsets that retention or a trim has deleted before the group was done with them.",
-        ),
-        Metric(
-            "quorate_share_group_given_up_total",
-            _C,
-            ("group",),
-            "Records that are not delivered again, because they have reached the group's "
-            "`share.delivery.count.limit`. Rejected records do not count.",
-        ),
-        Metric(
-            "kafka_server_sharegroupmetrics_recordacknowledgements_total",
-            _C,
-            ("ackType",),
-            "Records that members of all share groups have acknowledged.",
-        ),
-    ),
+SHARE_GROUPS.counters(
+    "quorate_share_group_deliveries_total",
+    ("group",),
+    "Records that this broker has delivered to members, including redeliveries. Only the first "
+    f"{GROUPS_MAX} groups have counters, until they are deleted.",
+    _by_share_group(lambda traffic: traffic.delivered),
+)
+SHARE_GROUPS.counters(
+    "quorate_share_group_lock_timeouts_total",
+    ("group",),
+    "Records whose locks expired before a member acknowledged them.",
+    _by_share_group(lambda traffic: traffic.timed_out),
+)
+SHARE_GROUPS.counters(
+    "quorate_share_group_deleted_offsets_total",
+    ("group",),
+    "Offsets that retention or a trim has deleted before the group was done with them.",
+    _by_share_group(lambda traffic: traffic.deleted),
+)
+SHARE_GROUPS.counters(
+    "quorate_share_group_given_up_total",
+    ("group",),
+    "Records that are not delivered again, because they have reached the group's "
+    "`share.delivery.count.limit`. Rejected records do not count.",
+    _by_share_group(lambda traffic: traffic.given_up),
+)
+SHARE_GROUPS.counters(
+    "kafka_server_sharegroupmetrics_recordacknowledgements_total",
+    ("ackType",),
+    "Records that members of all share groups have acknowledged.",
+    _all_acknowledgements,
 )

@@ -1,11 +1,10 @@
-"""Collects the metrics of the consumer, share and streams groups that this broker coordinates."""
+"""Gathers the figures of the consumer, share and streams groups that this broker coordinates."""
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from dataclasses import dataclass, field
-from functools import partial
 from heapq import nsmallest
 from itertools import chain
 from typing import NamedTuple
@@ -15,9 +14,7 @@ from partitions.coordinators.groups.coordinator import GroupCoordinator
 from partitions.coordinators.groups.kinds import ASSIGNED_KINDS
 from partitions.coordinators.runtime.coordinator import CoordinatorState
 from partitions.lag import lag, uncommitted
-from partitions.ops.group_metrics import KAFKA_COUNTS
 from partitions.ops.sources import Sources
-from raftlog.metrics.exposition import MetricRows, Row, one
 from raftlog.time_slices import slices
 
 GROUPS_MAX = 1000
@@ -36,7 +33,7 @@ OTHERS = ""
 others is summed under this key of `GroupTotals.lags`."""
 
 
-class Position(NamedTuple):
+class OffsetAndLag(NamedTuple):
     """The committed offset and the lag of one consumer group in one partition."""
 
     group: str
@@ -66,7 +63,7 @@ class GroupTotals:
     lags: dict[str, int] = field(default_factory=dict)
     """This maps a group id to its total lag, including the partitions omitted from `positions`."""
     unknown_lags: int = 0
-    positions: list[Position] = field(default_factory=list)
+    positions: list[OffsetAndLag] = field(default_factory=list)
     """This lists the committed offset and the lag of each consumer group in each partition, up to
     `OFFSETS_MAX` entries. Of the group that reaches the limit, the partitions in which it committed
     first are kept."""
@@ -191,7 +188,7 @@ def _read_offsets(
                 name = group_id if has_rows else OTHERS
                 into.lags[name] = into.lags.get(name, 0) + behind
             if has_rows and len(into.positions) < OFFSETS_MAX:
-                into.positions.append(Position(group_id, topic, partition, offset, behind))
+                into.positions.append(OffsetAndLag(group_id, topic, partition, offset, behind))
             else:
                 into.left_out["group_offsets"] += has_rows
         yield
@@ -207,42 +204,3 @@ def _count_states(coordinator: GroupCoordinator, into: GroupTotals) -> Iterator[
 
 def _by_name(found: tuple[str, GroupCoordinator]) -> str:
     return found[0]
-
-
-def rows(seen: GroupTotals) -> Iterator[MetricRows]:
-    """Yield the consumer group metrics from the figures that `scan_groups` has gathered."""
-    states = [((state,), count) for state, count in seen.coordinators.items()]
-    yield MetricRows("quorate_group_coordinators", lambda: states)
-    yield one("quorate_groups", seen.groups)
-    yield MetricRows(KAFKA_COUNTS.format(""), lambda: _by_protocol(seen))
-    for kind, counts in seen.states.items():
-        yield MetricRows(KAFKA_COUNTS.format(f"{kind}_"), partial(_by_state, counts))
-    yield MetricRows("quorate_group_members", partial(_by_group, seen.members))
-    yield MetricRows("quorate_group_rebalances_total", partial(_by_group, seen.rebalances))
-    yield MetricRows("quorate_group_lag_records", partial(_by_group, seen.lags))
-    yield _of(seen, "quorate_group_committed_offset", lambda position: position.offset)
-    yield _of(seen, "quorate_group_lag", lambda position: position.lag)
-
-
-def _by_group(values: dict[str, int]) -> list[Row]:
-    return [((group,), value) for group, value in values.items()]
-
-
-def _by_protocol(seen: GroupTotals) -> list[Row]:
-    assigned = {kind: counts.total() for kind, counts in seen.states.items()}
-    classic = max(0, seen.groups - sum(assigned.values()))
-    return [((kind,), count) for kind, count in {"classic": classic, **assigned}.items()]
-
-
-def _by_state(counts: Counter[str]) -> list[Row]:
-    return [((state,), count) for state, count in sorted(counts.items())]
-
-
-def _of(seen: GroupTotals, name: str, value: Callable[[Position], int | None]) -> MetricRows:
-    def make() -> Iterator[Row]:
-        for each in seen.positions:
-            found = value(each)
-            if found is not None:
-                yield (each.group, each.topic, str(each.partition)), found
-
-    return MetricRows(name, make)

@@ -1,4 +1,4 @@
-"""Collects the per-partition metrics of share groups.
+"""Gathers the per-partition figures of share groups.
 
 The lag comes from the broker that stores a group's state, and the records in flight come from the
 partition's leader.
@@ -6,21 +6,16 @@ partition's leader.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Iterator
 from dataclasses import dataclass, field
-from functools import partial
 from heapq import nsmallest
 from itertools import islice
-from operator import attrgetter
 from typing import NamedTuple
 
-from partitions.coordinators.groups.share.share_partition import AcknowledgeType
 from partitions.coordinators.groups.share.state_records import NO_OFFSET, ShareKey
-from partitions.coordinators.groups.share.traffic import GroupTraffic, ShareTraffic
 from partitions.coordinators.runtime.coordinator import CoordinatorState
 from partitions.ops.groups import raft_group
 from partitions.ops.sources import Sources
-from raftlog.metrics.exposition import MetricRows, Row
 
 PARTITIONS_MAX = 2000
 """A scrape reports per-partition metrics for at most this many pairs of share group and partition:
@@ -111,51 +106,3 @@ def _scan_led(sources: Sources, into: ShareGroupTotals) -> Iterator[None]:
     for key, rests in islice(sources.share_groups.resting, PARTITIONS_MAX - len(led)):
         if (topic := sources.metadata.image.topics.get(key.topic_id)) is not None:
             into.backoffs[key.group_id, topic.name, str(key.partition)] = rests.in_backoff(now_us)
-
-
-def rows(seen: ShareGroupTotals, traffic: GroupTraffic) -> Iterator[MetricRows]:
-    """Yield the share group metrics from the figures that `scan_share_groups` has gathered."""
-    yield MetricRows("quorate_share_group_lag", seen.lags.items)
-    yield MetricRows("quorate_share_group_backoff_records", seen.backoffs.items)
-    for name, value in (
-        ("quorate_share_group_locked_records", lambda window: window.locked),
-        ("quorate_share_group_redelivered_records", lambda window: window.redelivered),
-        ("kafka_server_sharepartitionmetrics_inflightmessagecount", lambda window: window.length),
-    ):
-        yield MetricRows(name, partial(_of_each, seen.windows, value))
-
-    groups = traffic.groups.items()
-    yield MetricRows(
-        "quorate_share_group_acknowledgements_total",
-        lambda: [((group, kind), n) for group, each in groups for kind, n in _by_type(each)],
-    )
-    for name, counter in (
-        ("deliveries", attrgetter("delivered")),
-        ("lock_timeouts", attrgetter("timed_out")),
-        ("deleted_offsets", attrgetter("deleted")),
-        ("given_up", attrgetter("given_up")),
-    ):
-        yield MetricRows(f"quorate_share_group_{name}_total", partial(_counted, traffic, counter))
-    total = ShareTraffic()
-    for each in (*traffic.groups.values(), traffic.others):
-        total.acknowledged.update(each.acknowledged)
-    yield MetricRows(
-        "kafka_server_sharegroupmetrics_recordacknowledgements_total",
-        lambda: [((kind,), count) for kind, count in _by_type(total)],
-    )
-
-
-def _counted(traffic: GroupTraffic, counter: Callable[[ShareTraffic], int]) -> list[Row]:
-    return [((group,), counter(each)) for group, each in traffic.groups.items()]
-
-
-def _by_type(traffic: ShareTraffic) -> list[tuple[str, int]]:
-    return [
-        (kind.name.capitalize(), traffic.acknowledged[kind])
-        for kind in AcknowledgeType
-        if kind not in (AcknowledgeType.GAP, AcknowledgeType.UNUSED)
-    ]
-
-
-def _of_each(windows: Windows, value: Callable[[Window], int]) -> Iterable[Row]:
-    return [(partition, value(window)) for partition, window in windows.items()]

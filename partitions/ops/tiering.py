@@ -1,149 +1,33 @@
-"""Defines and collects the metrics of tiered storage."""
+"""The metrics of tiered storage."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
-from functools import partial
-from typing import TYPE_CHECKING
+from collections.abc import Callable, Iterable, Iterator
+from typing import NamedTuple
 
-from raftlog.metrics.exposition import MetricRows, Row, one
-from raftlog.metrics.metric import Metric, MetricKind, Section
-
-if TYPE_CHECKING:
-    from partitions.storage.remote.reader import RemoteReader
-    from partitions.tiering.service import Tiering
+from partitions.ops.section import MetricSection, by_label
+from partitions.replicas.tier_state import PartitionTiers
+from partitions.storage.remote.reader import RemoteReader
+from partitions.tiering.service import Tiering
+from raftlog.metrics.exposition import MetricRows, Row, Value
+from raftlog.metrics.metric import PARTITION
 
 PARTITIONS_MAX = 2000
-"""At most this many partitions get per-partition metrics of tiered storage in a scrape."""
+"""Only this many partitions get series of their own."""
 PAUSE_EVERY = 100
-_C, _G = MetricKind.COUNTER, MetricKind.GAUGE
-_KAFKA = "kafka_server_brokertopicmetrics_remote"
-_PARTITION = ("topic", "partition")
 
-_COUNTERS = (
-    Metric(f"{_KAFKA}copyrequests_total", _C, (), "Uploads of segments that were begun."),
-    Metric(f"{_KAFKA}copyerrors_total", _C, (), "Uploads to the object store that have failed."),
-    Metric(f"{_KAFKA}copybytes_total", _C, (), "Bytes of uploads that have succeeded."),
-    Metric(
-        f"{_KAFKA}deleterequests_total", _C, (), "Requests to delete objects from the object store."
-    ),
-    Metric(f"{_KAFKA}deleteerrors_total", _C, (), "Requests to delete objects that have failed."),
-    Metric(f"{_KAFKA}fetchrequests_total", _C, (), "Requests to the object store for consumers."),
-    Metric(
-        f"{_KAFKA}fetcherrors_total",
-        _C,
-        (),
-        "Consumers' reads from the object store that have failed.",
-    ),
-    Metric(
-        f"{_KAFKA}fetchbytes_total",
-        _C,
-        (),
-        "Bytes that were read from the object store for consumers.",
-    ),
-    Metric(
-        "quorate_remote_objects_removed_total",
-        _C,
-        (),
-        "Objects that were deleted from the object store.",
-    ),
-    Metric("quorate_remote_reads_damaged_total", _C, (), "Reads of missing or damaged objects."),
-    Metric(
-        "quorate_remote_scrub_bytes_total",
-        _C,
-        (),
-        "Bytes that the scrub has read from the object store.",
-    ),
-    Metric(
-        "quorate_remote_bad_segments_found_total",
-        _C,
-        (),
-        "Segments whose objects a leader has found missing or damaged by itself, rather than "
-        "in a consumer's read.",
-    ),
-)
-_REQUESTS = Metric(
-    "quorate_remote_requests_total",
-    _C,
-    ("kind",),
-    "All requests to the object store: `put`, `get`, `copy`, `list`, `delete`. A "
-    "multipart upload counts as one request, and so do retries within a request's "
-    "timeout.",
-)
-_GAUGES = (
-    Metric(
-        "quorate_remote_failing",
-        _G,
-        (),
-        "1 while tiered storage has a problem on this broker; `quorate cluster status` names it.",
-    ),
-    Metric(
-        "quorate_remote_cache_bytes",
-        _G,
-        (),
-        "Bytes in the cache for reads from the object store, which "
-        "`remote.log.reader.cache.bytes` limits.",
-    ),
-    Metric(
-        "quorate_remote_deleted_topics",
-        _G,
-        (),
-        "Deleted topics whose objects the controller is still removing, or that it still "
-        "checks for late uploads.",
-    ),
-)
-_SUMS = {
-    "lag_bytes": Metric(
-        f"{_KAFKA}copylagbytes", _G, (), "Bytes of closed segments not yet uploaded."
-    ),
-    "lag_segments": Metric(f"{_KAFKA}copylagsegments", _G, (), "Closed segments not yet uploaded."),
-    "remote_bytes": Metric(
-        f"{_KAFKA}logsizebytes", _G, (), "Bytes in the object store, of partitions led here."
-    ),
-    "remote_segments": Metric(
-        f"{_KAFKA}logmetadatacount", _G, (), "Segments in the object store, of partitions led here."
-    ),
-    "pending_bytes": Metric(
-        "quorate_remote_pending_bytes", _G, (), "Bytes not yet uploaded, including open segments."
-    ),
-    "bad_segments": Metric(
-        "quorate_remote_bad_segments",
-        _G,
-        (),
-        "Segments in which the current leader has found a missing or damaged object.",
-    ),
-}
-_EACH = {
-    field: Metric(f"quorate_partition_{name}", _G, _PARTITION, text)
-    for field, name, text in (
-        ("local_start", "local_start_offset", "The first offset on the leader's disk."),
-        ("remote_end", "remote_end_offset", "The offset after the last one in the object store."),
-        ("remote_bytes", "remote_bytes", "Size of the segments in the object store."),
-        ("lag_bytes", "upload_lag_bytes", "Size of the closed segments not yet uploaded."),
-        ("pending_bytes", "upload_pending_bytes", "Bytes not uploaded, with the open segment."),
-        (
-            "pending_seconds",
-            "upload_pending_seconds",
-            "Age of the oldest segment not uploaded. A restart resets it to the time since the "
-            "segment's last write.",
-        ),
-    )
-}
-_OLDEST = Metric(
-    "quorate_remote_pending_seconds",
-    _G,
-    (),
-    "The largest `quorate_partition_upload_pending_seconds` of the partitions led here.",
-)
-TIERS = Section(
-    "Tiered storage", (*_COUNTERS, _REQUESTS, *_GAUGES, *_SUMS.values(), _OLDEST, *_EACH.values())
-)
+
+class _Seen(NamedTuple):
+    tiering: Tiering
+    reader: RemoteReader
+    led: list[tuple[tuple[str, str], PartitionTiers]]
+    """The partitions that this broker leads, sorted by their labels."""
 
 
 def rows(
     tiering: Tiering, reader: RemoteReader, topics: Iterable[bytes]
 ) -> Iterator[MetricRows | None]:
-    """Yield the metrics of tiered storage, and None wherever the event loop may run other tasks.
+    """Yield the metrics of `TIERS`, and None wherever other tasks may run.
 
     `topics` holds the ids of the tiered topics.
     """
@@ -153,26 +37,172 @@ def rows(
             led.append(((replica.topic, str(replica.partition)), tiering.tiers_of(replica)))
             if not len(led) % PAUSE_EVERY:
                 yield None
-    own, reads = tiering.queues.counters, reader.counters
-    # The values must stay in the order of the metrics in _COUNTERS and _GAUGES.
-    values = (
-        *(own.copy_requests, own.copy_errors, own.copy_bytes),
-        *(own.delete_requests, own.delete_errors),
-        *(reads.requests, reads.failures, reads.read_bytes, own.objects_removed, reads.damaged),
-        *(own.scrubbed_bytes, own.bad_segments),
-        *(int(bool(tiering.problem())), reader.size_bytes, len(tiering.deleted)),
-    )
-    for metric, value in zip((*_COUNTERS, *_GAUGES), values, strict=True):
-        yield one(metric.name, value)
-    for field, metric in _SUMS.items():
-        yield one(metric.name, sum([getattr(tiers, field) for _, tiers in led]))
-    yield one(_OLDEST.name, max([tiers.pending_seconds for _, tiers in led], default=0))
-    requests: list[Row] = [((kind,), count) for kind, count in tiering.queues.requests.items()]
-    yield MetricRows(_REQUESTS.name, lambda: requests)
-    shown = sorted(led, key=lambda each: each[0])[:PARTITIONS_MAX]
+    yield from TIERS.read(_Seen(tiering, reader, sorted(led, key=lambda each: each[0])))
 
-    def of_each(field: str) -> list[Row]:
-        return [(labels, getattr(tiers, field)) for labels, tiers in shown]
 
-    for field, metric in _EACH.items():
-        yield MetricRows(metric.name, partial(of_each, field))
+def _total(value: Callable[[PartitionTiers], int]) -> Callable[[_Seen], int]:
+    return lambda seen: sum([value(tiers) for _, tiers in seen.led])
+
+
+def _by_partition(value: Callable[[PartitionTiers], Value]) -> Callable[[_Seen], list[Row]]:
+    return lambda seen: [(labels, value(tiers)) for labels, tiers in seen.led[:PARTITIONS_MAX]]
+
+
+TIERS = MetricSection[_Seen]("Tiered storage")
+TIERS.counter(
+    "kafka_server_brokertopicmetrics_remotecopyrequests_total",
+    "Uploads of segments that were begun.",
+    lambda seen: seen.tiering.queues.counters.copy_requests,
+)
+TIERS.counter(
+    "kafka_server_brokertopicmetrics_remotecopyerrors_total",
+    "Uploads to the object store that have failed.",
+    lambda seen: seen.tiering.queues.counters.copy_errors,
+)
+TIERS.counter(
+    "kafka_server_brokertopicmetrics_remotecopybytes_total",
+    "Bytes of uploads that have succeeded.",
+    lambda seen: seen.tiering.queues.counters.copy_bytes,
+)
+TIERS.counter(
+    "kafka_server_brokertopicmetrics_remotedeleterequests_total",
+    "Requests to delete objects from the object store.",
+    lambda seen: seen.tiering.queues.counters.delete_requests,
+)
+TIERS.counter(
+    "kafka_server_brokertopicmetrics_remotedeleteerrors_total",
+    "Requests to delete objects that have failed.",
+    lambda seen: seen.tiering.queues.counters.delete_errors,
+)
+TIERS.counter(
+    "kafka_server_brokertopicmetrics_remotefetchrequests_total",
+    "Requests to the object store for consumers.",
+    lambda seen: seen.reader.counters.requests,
+)
+TIERS.counter(
+    "kafka_server_brokertopicmetrics_remotefetcherrors_total",
+    "Consumers' reads from the object store that have failed.",
+    lambda seen: seen.reader.counters.failures,
+)
+TIERS.counter(
+    "kafka_server_brokertopicmetrics_remotefetchbytes_total",
+    "Bytes that were read from the object store for consumers.",
+    lambda seen: seen.reader.counters.read_bytes,
+)
+TIERS.counter(
+    "quorate_remote_objects_removed_total",
+    "Objects that were deleted from the object store.",
+    lambda seen: seen.tiering.queues.counters.objects_removed,
+)
+TIERS.counter(
+    "quorate_remote_reads_damaged_total",
+    "Reads of missing or damaged objects.",
+    lambda seen: seen.reader.counters.damaged,
+)
+TIERS.counter(
+    "quorate_remote_scrub_bytes_total",
+    "Bytes that the scrub has read from the object store.",
+    lambda seen: seen.tiering.queues.counters.scrubbed_bytes,
+)
+TIERS.counter(
+    "quorate_remote_bad_segments_found_total",
+    "Segments whose objects a leader has found missing or damaged by itself, rather than in a "
+    "consumer's read.",
+    lambda seen: seen.tiering.queues.counters.bad_segments,
+)
+TIERS.counters(
+    "quorate_remote_requests_total",
+    ("kind",),
+    "All requests to the object store: `put`, `get`, `copy`, `list`, `delete`. A multipart upload "
+    "counts as one request, and so do retries within a request's timeout.",
+    lambda seen: by_label(seen.tiering.queues.requests),
+)
+TIERS.gauge(
+    "quorate_remote_failing",
+    "1 while tiered storage has a problem on this broker; `quorate cluster status` names it.",
+    lambda seen: int(bool(seen.tiering.problem())),
+)
+TIERS.gauge(
+    "quorate_remote_cache_bytes",
+    "Bytes in the cache for reads from the object store, which `remote.log.reader.cache.bytes` "
+    "limits.",
+    lambda seen: seen.reader.size_bytes,
+)
+TIERS.gauge(
+    "quorate_remote_deleted_topics",
+    "Deleted topics whose objects the controller is still removing, or that it still checks for "
+    "late uploads.",
+    lambda seen: len(seen.tiering.deleted),
+)
+TIERS.gauge(
+    "kafka_server_brokertopicmetrics_remotecopylagbytes",
+    "Bytes of closed segments not yet uploaded.",
+    _total(lambda tiers: tiers.lag_bytes),
+)
+TIERS.gauge(
+    "kafka_server_brokertopicmetrics_remotecopylagsegments",
+    "Closed segments not yet uploaded.",
+    _total(lambda tiers: tiers.lag_segments),
+)
+TIERS.gauge(
+    "kafka_server_brokertopicmetrics_remotelogsizebytes",
+    "Bytes in the object store, of partitions led here.",
+    _total(lambda tiers: tiers.remote_bytes),
+)
+TIERS.gauge(
+    "kafka_server_brokertopicmetrics_remotelogmetadatacount",
+    "Segments in the object store, of partitions led here.",
+    _total(lambda tiers: tiers.remote_segments),
+)
+TIERS.gauge(
+    "quorate_remote_pending_bytes",
+    "Bytes not yet uploaded, including open segments.",
+    _total(lambda tiers: tiers.pending_bytes),
+)
+TIERS.gauge(
+    "quorate_remote_bad_segments",
+    "Segments in which the current leader has found a missing or damaged object.",
+    _total(lambda tiers: tiers.bad_segments),
+)
+TIERS.gauge(
+    "quorate_remote_pending_seconds",
+    "The largest `quorate_partition_upload_pending_seconds` of the partitions led here.",
+    lambda seen: max([tiers.pending_seconds for _, tiers in seen.led], default=0),
+)
+TIERS.gauges(
+    "quorate_partition_local_start_offset",
+    PARTITION,
+    "The first offset on the leader's disk.",
+    _by_partition(lambda tiers: tiers.local_start),
+)
+TIERS.gauges(
+    "quorate_partition_remote_end_offset",
+    PARTITION,
+    "The offset after the last one in the object store.",
+    _by_partition(lambda tiers: tiers.remote_end),
+)
+TIERS.gauges(
+    "quorate_partition_remote_bytes",
+    PARTITION,
+    "Size of the segments in the object store.",
+    _by_partition(lambda tiers: tiers.remote_bytes),
+)
+TIERS.gauges(
+    "quorate_partition_upload_lag_bytes",
+    PARTITION,
+    "Size of the closed segments not yet uploaded.",
+    _by_partition(lambda tiers: tiers.lag_bytes),
+)
+TIERS.gauges(
+    "quorate_partition_upload_pending_bytes",
+    PARTITION,
+    "Bytes not uploaded, with the open segment.",
+    _by_partition(lambda tiers: tiers.pending_bytes),
+)
+TIERS.gauges(
+    "quorate_partition_upload_pending_seconds",
+    PARTITION,
+    "Age of the oldest segment not uploaded. A restart resets it to the time since the segment's "
+    "last write.",
+    _by_partition(lambda tiers: tiers.pending_seconds),
+)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from enum import Enum
 from typing import NamedTuple
 
@@ -29,18 +30,12 @@ class Metric(NamedTuple):
     """The name of the metric for which this is only another name; otherwise ""."""
 
 
-class Section(NamedTuple):
+@dataclass
+class Section:
     """A group of related metrics, which share one table in the documentation."""
 
     title: str
     metrics: tuple[Metric, ...]
-
-
-def alias(name: str, original: Metric, labels: tuple[str, ...] | None = None) -> Metric:
-    """Define a metric that exports the time series of `original` under another name and, if
-    `labels` is given, with other label names."""
-    labels = original.labels if labels is None else labels
-    return Metric(name, original.kind, labels, original.meaning, original.name)
 
 
 def markdown(section: Section) -> str:

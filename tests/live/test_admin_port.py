@@ -14,7 +14,7 @@ import pytest
 
 from cli.shared_options import Address
 from partitions.ops.exported_metrics import METRICS
-from partitions.ops.group_metrics import KAFKA_COUNTS, SHARE_GROUPS
+from partitions.ops.group_metrics import SHARE_GROUPS
 from partitions.ops.tiering import TIERS
 from raftlog.metrics.exposition import OPENMETRICS, TEXT
 from tests.live.cluster import Cluster
@@ -111,8 +111,8 @@ SECURED = {
 }
 """Rows of listeners with authentication or TLS."""
 OTHER_GROUPS = {
-    KAFKA_COUNTS.format("consumer_"),
-    KAFKA_COUNTS.format("streams_"),
+    "kafka_server_group_coordinator_metrics_consumer_group_count",
+    "kafka_server_group_coordinator_metrics_streams_group_count",
     *[metric.name for metric in SHARE_GROUPS.metrics],
 }
 """Rows of groups that are not classic: `tests/partitions/ops/test_share_groups.py` has some."""

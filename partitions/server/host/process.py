@@ -557,9 +557,4 @@ def _front(
         fetch_sessions=len(services.for_data.fetch_sessions),
         fetch_session_partitions=services.for_data.fetch_sessions.partitions,
         share_sessions=len(services.for_shares.share_sessions),
-        share_partitions=len(services.share_leader),
-        dead_letters=services.dead_letters.written,
-        dead_letter_errors=services.dead_letters.failures,
-        dead_letters_waiting=services.share_leader.failed,
-        dead_letters_stuck_s=services.dead_letters.stuck_s,
     )

@@ -39,7 +39,8 @@ def test_a_partition_that_cannot_be_compacted_has_a_row_with_the_reason() -> Non
 
 def test_a_scrape_that_shows_a_request_as_done_shows_its_result() -> None:
     """A compaction may end between two families."""
-    names = [family.name for family in rows(Rig(900, 0).compactions, ())]
-    request = names.index("quorate_partition_compaction_request_timestamp_seconds")
-    assert request < names.index("quorate_partition_dirty_ratio")
-    assert request < names.index("quorate_partition_compacted_timestamp_seconds")
+    rig = Rig(900)
+    families = {family.name: family for family in rows(rig.compactions, rig.replicas)}
+    rig.compactions.partitions[0].completed_ms = 5000
+    ((_, seconds),) = families["quorate_partition_compaction_request_timestamp_seconds"].make()
+    assert seconds < 5, "the other families may have been written before it ended"

@@ -11,8 +11,8 @@ from partitions import wire
 from partitions.coordinators.groups.share import traffic
 from partitions.coordinators.groups.share.backoff import RedeliveryBackoff
 from partitions.coordinators.groups.share.share_partition import AcknowledgeType, ShareLimits
-from partitions.ops import groups, share_groups
-from raftlog.metrics.exposition import MetricRows, Row
+from partitions.ops import group_metrics, groups, share_groups
+from raftlog.metrics.exposition import Row
 from tests.partitions.api.fakes import FakeServices
 from tests.partitions.api.groupkit import go_on
 from tests.partitions.api.share_groups.kit import GROUP, Member, heartbeat, sharing
@@ -34,10 +34,7 @@ def told(services: FakeServices) -> dict[str, list[Row]]:
     seen, shares = groups.GroupTotals(), share_groups.ShareGroupTotals()
     list(groups.scan_groups(sources, seen))
     list(share_groups.scan_share_groups(sources, shares))
-    found: list[MetricRows] = [
-        *groups.rows(seen),
-        *share_groups.rows(shares, services.share_groups.traffic),
-    ]
+    found = group_metrics.rows(seen, shares, services.share_groups.traffic)
     return {each.name: list(each.make()) for each in found} | {
         "left out": [((), shares.left_out)],
     }

@@ -8,8 +8,7 @@ from partitions import wire
 from partitions.broker.operations import facts_of, sources_of
 from partitions.client import CoordinatorDestination, TopicPartition, offsets
 from partitions.internal_topics import CONSUMER_OFFSETS
-from partitions.ops import groups
-from partitions.ops import sources as looking
+from partitions.ops import groups, partition_metrics
 from partitions.ops.collector import prepare, scrape
 from partitions.ops.exported_metrics import METRICS
 from partitions.ops.health import readiness
@@ -56,8 +55,8 @@ def test_rows_are_bounded_and_sums_are_not(monkeypatch: pytest.MonkeyPatch) -> N
         await client.create_topic("another", 3, 3, {})
 
     cluster.run(more())
-    monkeypatch.setattr(looking, "PARTITIONS_MAX", 4)
-    monkeypatch.setattr(looking, "TOPICS_MAX", 1)
+    monkeypatch.setattr(partition_metrics, "PARTITIONS_MAX", 4)
+    monkeypatch.setattr(partition_metrics, "TOPICS_MAX", 1)
     families = told(leader_of(cluster))
     assert len(families["quorate_partition_size_bytes"].samples) == 4
     assert len(families["quorate_topic_messages_in_total"].samples) == 1
