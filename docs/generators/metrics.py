@@ -8,7 +8,8 @@ from partitions.ops.exported_metrics import SECTIONS, WORKERS
 from partitions.ops.groups import GROUPS_MAX, OFFSETS_MAX
 from partitions.ops.partition_metrics import PARTITIONS_MAX, TOPICS_MAX
 from raftlog.metrics.exposition import FIRST_BUCKET, LAST_BUCKET
-from raftlog.metrics.metric import markdown
+
+from .metric_tables import markdown
 
 _INTRODUCTION = f"""\
 # Metrics and health

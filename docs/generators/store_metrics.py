@@ -5,8 +5,9 @@ from __future__ import annotations
 import sys
 
 from metadata.store.metrics.table import FAULTS, SECTIONS
-from raftlog.metrics.metric import markdown
 from raftlog.metrics.process import PROCESS
+
+from .metric_tables import markdown
 
 _INTRODUCTION = """\
 # Metrics of the store

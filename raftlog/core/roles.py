@@ -1,7 +1,7 @@
 """Defines the state that a replica has in each role, and every legal change of role.
 
-`TRANSITIONS` has all role changes (Raft paper, figure 4, plus pre-vote), and `diagram` draws the
-picture in docs/internals/raft-roles.md from it. Every other pair of role and event is in
+`TRANSITIONS` has all role changes (Raft paper, figure 4, plus pre-vote), which
+docs/internals/raft-roles.md shows as a diagram. Every other pair of role and event is in
 `IMPOSSIBLE`, with the reason why it cannot happen.
 """
 
@@ -85,14 +85,6 @@ def next_role(role: Role, event: RoleEvent) -> Role:
         why = IMPOSSIBLE[role, event]
         raise AssertionError(f"{event.name} cannot happen to a {role.name}: {why}")
     return following
-
-
-def diagram() -> str:
-    """Return the table of role changes as a Mermaid state diagram."""
-    lines = ["stateDiagram-v2", "    [*] --> FOLLOWER"]
-    for (role, event), after in TRANSITIONS.items():
-        lines.append(f"    {role.name} --> {after.name}: {event.name}")
-    return "\n".join(lines) + "\n"
 
 
 @dataclass(slots=True)

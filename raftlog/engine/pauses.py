@@ -8,9 +8,9 @@ applied, none are deleted from the log's start, and the write-ahead log copies p
 pointing to them in the files. A checkpoint is taken during a pause only while a truncation waits
 for a disk read (the state READING).
 
-`TRANSITIONS` has all changes of the state, and `diagram` draws the picture in
-docs/internals/storage.md from it. Every other pair of state and event is in `IMPOSSIBLE`, with the
-reason why it cannot happen. A group that is removed or goes offline may stay in any state.
+`TRANSITIONS` has all changes of the state, which docs/internals/storage.md shows as a diagram.
+Every other pair of state and event is in `IMPOSSIBLE`, with the reason why it cannot happen. A
+group that is removed or goes offline may stay in any state.
 """
 
 from __future__ import annotations
@@ -77,15 +77,6 @@ IMPOSSIBLE: Final[dict[tuple[PauseState, PauseEvent], str]] = {
     for event, why in _WHY_NOT.items()
     if (state, event) not in TRANSITIONS
 }
-
-
-def diagram() -> str:
-    """Return a Mermaid state diagram of the steps that a Raft group goes through while its log
-    files are truncated or replaced by a snapshot."""
-    lines = ["stateDiagram-v2", "    [*] --> RUNNING"]
-    for (state, event), after in TRANSITIONS.items():
-        lines.append(f"    {state.name} --> {after.name}: {event.name}")
-    return "\n".join(lines) + "\n"
 
 
 class GroupPause:

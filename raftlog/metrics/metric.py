@@ -1,4 +1,4 @@
-"""Defines metrics by name, type, labels and help text, and renders them for the documentation."""
+"""Defines metrics by name, type, labels and help text."""
 
 from __future__ import annotations
 
@@ -36,15 +36,3 @@ class Section:
 
     title: str
     metrics: tuple[Metric, ...]
-
-
-def markdown(section: Section) -> str:
-    """Render a section's metrics as a Markdown heading and table for the documentation."""
-    head = [f"## {section.title}\n", "| name | type | labels | meaning |", "|---|---|---|---|"]
-    return "\n".join([*head, *map(_row, section.metrics), ""])
-
-
-def _row(metric: Metric) -> str:
-    labels = ", ".join(f"`{label}`" for label in metric.labels)
-    meaning = f"the same as `{metric.alias_of}`" if metric.alias_of else metric.meaning
-    return f"| `{metric.name}` | {metric.kind.value} | {labels} | {meaning} |"

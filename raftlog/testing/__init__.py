@@ -26,7 +26,7 @@ Rules:
 
 Modules and folders, in the order of reading:
 
-- `reactor` has virtual time and processes; `busy_process` adds a process whose work takes time.
+- `reactor` has virtual time and processes.
 - `disk` simulates a file system that can lose power; `disk_nodes` has its files and directories.
 - `network` carries packets, and `streams` carries TCP-like connections over the same links.
 - `simulation` runs Raft clusters from seeds, `invariants` checks them, and `shrinking` minimizes a

@@ -10,6 +10,7 @@ from random import Random
 import pytest
 from msgspec.structs import replace
 
+from docs.generators.metric_tables import markdown
 from partitions.copy import metrics
 from partitions.copy.backup import layout
 from partitions.copy.backup.packed import PackedList
@@ -19,7 +20,6 @@ from partitions.copy.copier import CopyProgress
 from partitions.copy.model import BackupDamaged, CopyRefused, Quota
 from partitions.errors import KafkaError
 from partitions.records import Codec, Record, build_batch, iter_records, split_batches
-from raftlog.metrics.metric import markdown
 from tests.partitions.copy.kit import secret
 
 POINT = {

@@ -8,9 +8,9 @@ import pytest
 
 from partitions.testing import SimCluster
 from partitions.testing.broker import SimBroker
-from raftlog.testing.busy_process import BusyProcess
 from tests import soak
 from tests.partitions.kit import batch_of
+from tests.raftlog.busy_process import BusyProcess
 
 PARTITIONS = 300
 FRAME_US = 4_000

@@ -9,10 +9,11 @@ from pathlib import Path
 import pytest
 
 from raftlog.core import replica
-from raftlog.core.roles import IMPOSSIBLE, TRANSITIONS, RoleEvent, diagram, next_role
+from raftlog.core.roles import IMPOSSIBLE, TRANSITIONS, RoleEvent, next_role
 from raftlog.testing.simulation.options import SimOptions
 from raftlog.testing.simulation.runner import run_seed
 from raftlog.types import Role
+from tests.raftlog.diagrams import diagram
 
 from .script import run_file
 
@@ -60,4 +61,5 @@ def test_every_transition_happens(monkeypatch: pytest.MonkeyPatch) -> None:
 
 def test_the_docs_show_the_diagram_of_the_table() -> None:
     (block,) = re.findall(r"```mermaid\n(.*?)```", PAGE.read_text(), flags=re.DOTALL)
-    assert block == diagram(), f"put the output of raftlog.core.roles.diagram() into {PAGE.name}"
+    drawn = diagram(Role.FOLLOWER, TRANSITIONS)
+    assert block == drawn, f"put this into {PAGE.name}:\n{drawn}"

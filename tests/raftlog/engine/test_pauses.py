@@ -6,14 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from raftlog.engine.pauses import (
-    IMPOSSIBLE,
-    TRANSITIONS,
-    GroupPause,
-    PauseEvent,
-    PauseState,
-    diagram,
-)
+from raftlog.engine.pauses import IMPOSSIBLE, TRANSITIONS, GroupPause, PauseEvent, PauseState
+from tests.raftlog.diagrams import diagram
 
 PAGE = Path(__file__).resolve().parents[3] / "docs/internals/storage.md"
 
@@ -44,4 +38,5 @@ def test_a_pause_does_not_end_while_writes_queue() -> None:
 
 
 def test_the_docs_show_the_diagram_of_the_table() -> None:
-    assert f"```mermaid\n{diagram()}```" in PAGE.read_text()
+    drawn = diagram(PauseState.RUNNING, TRANSITIONS)
+    assert f"```mermaid\n{drawn}```" in PAGE.read_text(), f"put this into {PAGE.name}:\n{drawn}"

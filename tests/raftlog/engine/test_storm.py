@@ -8,9 +8,9 @@ import pytest
 
 from raftlog.core import Timing
 from raftlog.errors import NotLeader
-from raftlog.testing.busy_process import BusyProcess
 from raftlog.testing.reactor import VirtualProcess
 from raftlog.types import EntryKind
+from tests.raftlog.busy_process import BusyProcess
 from tests.soak import first
 
 from .rig import Node, Rig
