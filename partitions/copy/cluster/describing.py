@@ -10,6 +10,7 @@ from typing import Final, NamedTuple, TypeVar
 
 from msgspec.structs import replace
 
+from metadata.cluster.acls import AclFilter
 from metadata.settings import TOPIC_CONFIGS, ConfigSource
 from metadata.settings.delays import DELAY_TARGET
 from metadata.settings.kinds import CopyPolicy, kind_of
@@ -28,6 +29,7 @@ from partitions.client import (
     results,
 )
 from partitions.client import users as credentials
+from partitions.client.acls import describe_request
 from partitions.client.configs import ConfigOwnerType
 from partitions.client.groups import descriptions, progress
 from partitions.copy.cluster import delay_topics
@@ -66,8 +68,6 @@ source from being copied. They appear in `ClusterDescription.omitted`."""
 _ANY_NAME: Final = "quorate-copy-any-name"
 """No ACL is expected to name this topic or group, so a request for it shows what the user may do by
 default."""
-_ANY_VALUE: Final = 1
-"""ANY, in each enumerated field of a DescribeAcls filter."""
 _TOPIC_RESOURCE: Final = 2
 _SECRET: Final = "the secret setting"
 _NO_EXPORT: Final = "the cluster cannot export them"
@@ -565,15 +565,7 @@ async def group_settings(client: Client) -> dict[str, dict[str, str]]:
 async def list_acls(client: Client) -> list[AclBinding]:
     """Return all ACLs of the cluster, sorted. Raises ClientError with SECURITY_DISABLED if ACLs are
     turned off."""
-    request = wire.describe_acls.DescribeAclsRequest(
-        resource_type_filter=_ANY_VALUE,
-        resource_name_filter=None,
-        pattern_type_filter=_ANY_VALUE,
-        principal_filter=None,
-        host_filter=None,
-        operation=_ANY_VALUE,
-        permission_type=_ANY_VALUE,
-    )
+    request = describe_request(AclFilter())
     return sorted(
         AclBinding(
             resource_type=on.resource_type,

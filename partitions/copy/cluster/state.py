@@ -35,6 +35,7 @@ from typing import Final, TypeVar
 
 from msgspec.structs import astuple
 
+from metadata.cluster.acls import Acl, AclFilter
 from metadata.settings import ConfigDef, broker_definition
 from metadata.settings.table import group_definition
 from partitions import wire
@@ -45,6 +46,7 @@ from partitions.client import (
     configs,
     users,
 )
+from partitions.client.acls import create_request, delete_request
 from partitions.client.configs import ConfigOwnerType
 from partitions.copy import entries
 from partitions.copy.cluster import describing, settings
@@ -347,32 +349,8 @@ class StateWriter:
         self, changes: list[ClusterEntry[AclBinding]], removals: list[ClusterEntry[AclBinding]]
     ) -> None:
         for some in pages([each.thing for each in changes]):
-            creations = [
-                wire.create_acls.AclCreation(
-                    resource_type=acl.resource_type,
-                    resource_name=acl.resource_name,
-                    resource_pattern_type=acl.pattern_type,
-                    principal=acl.principal,
-                    host=acl.host,
-                    operation=acl.operation,
-                    permission_type=acl.permission,
-                )
-                for acl in some
-            ]
-            creation = wire.create_acls.CreateAclsRequest(creations=creations)
+            creation = create_request([Acl(*astuple(acl)) for acl in some])
             await self._client.request(CONTROLLER, creation, idempotent=True)
         for some in pages([each.thing for each in removals]):
-            filters = [
-                wire.delete_acls.DeleteAclsFilter(
-                    resource_type_filter=acl.resource_type,
-                    resource_name_filter=acl.resource_name,
-                    pattern_type_filter=acl.pattern_type,
-                    principal_filter=acl.principal,
-                    host_filter=acl.host,
-                    operation=acl.operation,
-                    permission_type=acl.permission,
-                )
-                for acl in some
-            ]
-            deletion = wire.delete_acls.DeleteAclsRequest(filters=filters)
+            deletion = delete_request([AclFilter(*astuple(acl)) for acl in some])
             await self._client.request(CONTROLLER, deletion, idempotent=True)

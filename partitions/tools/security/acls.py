@@ -16,6 +16,7 @@ from metadata.cluster.acls import (
 )
 from partitions import wire
 from partitions.client import ANY, CONTROLLER, Client
+from partitions.client.acls import create_request, delete_request, describe_request
 from partitions.errors import ErrorCode
 from partitions.tools.admin.connecting import doing
 from partitions.tools.errors import Denied, Failed
@@ -34,17 +35,8 @@ class AclsAreOff(Failed):
 
 async def listed(client: Client, wanted: AclFilter) -> list[Acl]:
     """Return the ACLs that match a filter. Raises AclsAreOff if the cluster has no authorizer."""
-    request = wire.describe_acls.DescribeAclsRequest(
-        resource_type_filter=wanted.resource_type,
-        resource_name_filter=wanted.resource_name,
-        pattern_type_filter=wanted.pattern_type,
-        principal_filter=wanted.principal,
-        host_filter=wanted.host,
-        operation=wanted.operation,
-        permission_type=wanted.permission,
-    )
     with doing("listing the ACLs", takes="a broker that serves clients"):
-        response = await client.request(ANY, request, accept=_NOT_LISTED)
+        response = await client.request(ANY, describe_request(wanted), accept=_NOT_LISTED)
     if code := response.error_code:
         raise (AclsAreOff if code == ErrorCode.SECURITY_DISABLED else Denied)(_NOT_LISTED[code])
     return [_acl(resource, each) for resource in response.resources for each in resource.acls]
@@ -57,41 +49,14 @@ async def matching(client: Client, wanted: Iterable[AclFilter]) -> list[Acl]:
 
 async def add(client: Client, acls: list[Acl]) -> None:
     """Add ACLs of one principal."""
-    creations = [
-        wire.create_acls.AclCreation(
-            resource_type=each.resource_type,
-            resource_name=each.resource_name,
-            resource_pattern_type=each.pattern_type,
-            principal=each.principal,
-            host=each.host,
-            operation=each.operation,
-            permission_type=each.permission,
-        )
-        for each in acls
-    ]
-    request = wire.create_acls.CreateAclsRequest(creations=creations)
     with doing(f"adding an ACL for {acls[0].principal}"):
-        await client.request(CONTROLLER, request, idempotent=True)
+        await client.request(CONTROLLER, create_request(acls), idempotent=True)
 
 
 async def remove(client: Client, principal: str, wanted: Iterable[AclFilter]) -> list[Acl]:
     """Remove the ACLs that the filters select, and return them."""
-    filters = [
-        wire.delete_acls.DeleteAclsFilter(
-            resource_type_filter=each.resource_type,
-            resource_name_filter=each.resource_name,
-            pattern_type_filter=each.pattern_type,
-            principal_filter=each.principal,
-            host_filter=each.host,
-            operation=each.operation,
-            permission_type=each.permission,
-        )
-        for each in wanted
-    ]
     with doing(f"removing ACLs of {principal}"):
-        response = await client.request(
-            CONTROLLER, wire.delete_acls.DeleteAclsRequest(filters=filters)
-        )
+        response = await client.request(CONTROLLER, delete_request(wanted))
     return [_acl(each, each) for some in response.filter_results for each in some.matching_acls]
 
 
