@@ -14,7 +14,7 @@ from typing import NamedTuple
 from raftlog.addresses import join, split
 
 WILDCARDS = ("", "0.0.0.0", "::")
-"""These hosts mean "all interfaces". A listener can bind to them, but cannot advertise them."""
+"""The hosts that mean "all interfaces". A listener can bind to them, but not advertise them."""
 
 _LISTENER = re.compile(r"([A-Za-z][A-Za-z0-9_-]{0,63})://(.*)")
 
@@ -44,11 +44,10 @@ class VoterAddress(NamedTuple):
 
     node: int
     host: str
-    """This is the host of the voter's peer listener."""
+    """The host of its peer listener."""
     port: int
     directory: bytes | None
-    """This is the 16-byte id of the voter's data directory, or None if it was not given. It is only
-    known once the directory is formatted."""
+    """The 16-byte id of its data directory, if given. It exists only once that is formatted."""
 
 
 def parse_address(text: str) -> tuple[str, int]:

@@ -288,8 +288,7 @@ class ConfigDef:
     """The definition of one setting."""
 
     name: str
-    """This is the topic-level name if topics have the setting, and otherwise the broker's or
-    group's."""
+    """The topic-level name if topics have the setting, and otherwise the broker's or group's."""
     values: Values
     documentation: str
     _: KW_ONLY
@@ -299,16 +298,15 @@ class ConfigDef:
     required: bool = False
     """True if the operator must give the setting, because there is no sensible default."""
     synonym: str | None = None
-    """This is the name of the broker's setting that supplies the default, if the name differs."""
+    """The name of the broker's setting that supplies the default, if the name differs."""
     bounds: tuple[str, str] = ("", "")
-    """For a group's setting, this names the brokers' settings that give its minimum and its
-    maximum."""
+    """For a group's setting, the brokers' settings that give its minimum and its maximum."""
     aliases: tuple[Alias, ...] = ()
     """Further names that are accepted in the broker's file, as Kafka accepts them."""
     kafka: bool = True
     """True if Apache Kafka has a setting of this name."""
     kafka_note: str = ""
-    """This explains how the default or the allowed values differ from Kafka's."""
+    """How the default or the allowed values differ from Kafka's."""
     effect: bool = True
     """False if the broker does not read the setting: it has no effect, or is not implemented."""
     hides_refused: bool = False

@@ -52,12 +52,11 @@ class BrokerLayers(NamedTuple):
     as text."""
 
     dynamic: Mapping[str, str] = _EMPTY
-    """These dynamic settings apply to this broker only."""
+    """For this broker only."""
     dynamic_default: Mapping[str, str] = _EMPTY
-    """These dynamic settings apply to all brokers of the cluster."""
+    """For all brokers of the cluster."""
     static: Mapping[str, str] = _EMPTY
-    """These settings come from the broker's file, environment and flags
-    (`BrokerSettings.static`)."""
+    """From the broker's file, environment and flags (`BrokerSettings.static`)."""
 
 
 class Synonym(NamedTuple):
@@ -81,7 +80,7 @@ class ConfigEntry:
     source: ConfigSource
     read_only: bool
     synonyms: tuple[Synonym, ...]
-    """This lists the setting's value at every level that gives one, the effective one first."""
+    """The value at every level that gives one, the effective one first."""
 
 
 class TopicEntries:

@@ -201,5 +201,4 @@ GROUPS: tuple[UnreadSetting, ...] = (
     UnreadSetting("streams.assignor.name", STRING, "sticky"),
     UnreadSetting("streams.rack.aware.assignment.tags", LIST, ""),
 )
-"""These settings of Kafka can be set for an individual consumer, share or streams group. They are
-accepted, but have no effect here."""
+"""Kafka's settings of a single group that are accepted, but have no effect here."""

@@ -8,13 +8,13 @@ change settings that delete no records; everything that would change their conte
 from __future__ import annotations
 
 CONSUMER_OFFSETS = "__consumer_offsets"
-"""This topic stores the consumer groups and their committed offsets."""
+"""The topic of consumer groups and their committed offsets."""
 
 TRANSACTION_STATE = "__transaction_state"
-"""This topic stores the transactional ids and their transactions."""
+"""The topic of transactional ids and their transactions."""
 
 SHARE_GROUP_STATE = "__share_group_state"
-"""This topic stores which records the share groups have acknowledged."""
+"""The topic that stores which records the share groups have acknowledged."""
 
 INTERNAL_TOPICS = frozenset({CONSUMER_OFFSETS, TRANSACTION_STATE, SHARE_GROUP_STATE})
 """Kafka's names of internal topics."""

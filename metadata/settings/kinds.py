@@ -74,9 +74,8 @@ class TopicRules:
     name: str
     """The name completes the sentence "The topic is ..." in error messages."""
     setting: str = ""
-    """This names the topic setting that selects this kind or state of topic, such as
-    `delay.target.topic`. It does so if the topic itself has a value for it that is neither empty
-    nor false."""
+    """The topic setting that selects this kind or state, such as `delay.target.topic`. It does so
+    if the topic itself has a value for it that is neither empty nor false."""
     writers: tuple[PartitionWriter, ...]
     error: str = "POLICY_VIOLATION"
     """A write to the topic by anyone who is not listed in `writers` is refused with the Kafka error
@@ -98,8 +97,8 @@ class TopicState(TopicRules):
     is created."""
 
     participle: str = ""
-    """This describes the state in the error message "TOPIC cannot be ...", such as "restored from
-    the object store". Only states that a topic setting selects need it."""
+    """The end of the error message "TOPIC cannot be ...", such as "restored from the object store".
+    Only states that a topic setting selects need it."""
     writes_markers: bool = True
     """If this is false, a partition in this state acknowledges a request to write a transaction's
     commit or abort marker without appending anything."""
@@ -118,8 +117,8 @@ class TopicKind(TopicRules):
     """If this is false, clients' DeleteRecords requests for such a topic are refused, with the
     Kafka error in `error`. Deletion by retention, restores and mirrors is not affected."""
     fixed_settings: tuple[str, ...] = ()
-    """These topic settings, such as `retention.ms` of an internal topic, cannot be changed after a
-    topic of this kind has been created."""
+    """The settings that cannot change after creation, such as an internal topic's
+    `retention.ms`."""
     stays_because: str = ""
     """If this is not empty, a topic of this kind can never become another kind, as a delay topic
     cannot become an ordinary one. The text is the reason that the error message gives."""
@@ -153,7 +152,7 @@ RESTORING: Final = TopicState(
     writers=_ALL_BUT_COPIERS,
     retention=Retention.NOTHING,
 )
-"""This is the state of a topic that is being restored from segments in the object store.
+"""A topic that is being restored from segments in the object store.
 
 The topic keeps the setting `remote.log.restore.from` forever. So each partition leaves the state by
 itself, as soon as its log refers to all the restored segments.
@@ -164,9 +163,8 @@ CLOSING: Final = TopicState(
     error="NOT_ENOUGH_REPLICAS",
     advice="send the batch again",
 )
-"""This state briefly refuses all writes while an ordinary topic is turned into a delay topic, which
-requires it to be empty. A leader enters it after confirming that its partition is empty, so that it
-stays so."""
+"""An ordinary topic that is being turned into a delay topic, for which it must be empty. A leader
+that has confirmed that its partition is empty briefly refuses all writes, so that it stays so."""
 OPENING: Final = TopicState(
     name="a delay topic that this node has not opened yet",
     writers=(),

@@ -55,9 +55,9 @@ class SettingOrigin(NamedTuple):
     """Where a setting was written."""
 
     location: str
-    """This is the settings file's name, "environment" or "flag"."""
+    """The settings file's name, "environment" or "flag"."""
     key: str
-    """This is the setting's name or variable, as the operator wrote it."""
+    """The setting's name or variable, as the operator wrote it."""
 
     def __str__(self) -> str:
         return f"{self.location}: {self.key}"
@@ -74,15 +74,14 @@ class BrokerSettings:
     TypeError: both are bugs of the caller."""
 
     static: Mapping[str, str]
-    """These are the settings that the operator gave in the file, the environment or flags, as text
-    by name. Dynamic settings take precedence over them."""
+    """What the operator gave in the file, the environment or flags. Dynamic settings override
+    it."""
     origins: Mapping[str, SettingOrigin]
-    """This says for each setting in `static` where it was written."""
+    """Where each setting in `static` was written."""
     values: Mapping[str, ConfigValue]
     """The value at start-up of every setting that the broker reads."""
     warnings: tuple[str, ...] = ()
-    """These warnings are about settings in the file or the environment that the broker ignores, or
-    does not apply as they were given."""
+    """About settings in the file or the environment that are ignored, or not applied as given."""
     count_in_file: int = 0
     """The number of settings that are written in the file."""
 

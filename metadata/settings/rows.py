@@ -30,12 +30,11 @@ class UnreadSetting(NamedTuple):
     """A setting of Kafka's that quorate does not read."""
 
     name: str
-    """This is the topic-level name if topics have the setting, and otherwise the broker's or
-    group's."""
+    """As `ConfigDef.name`."""
     type: ConfigType
     default: str | None
     low: int | None = None
-    """This is the smallest number allowed. None means the minimum of the type."""
+    """The smallest number allowed; None for the minimum of the type."""
     high: int | None = None
     words: tuple[str, ...] = ()
     """Only these texts are allowed, if any are listed. An unavailable setting also allows its
@@ -43,8 +42,7 @@ class UnreadSetting(NamedTuple):
     broker: str | None = None
     """The broker's name for a setting that both topics and brokers have."""
     scope: Scope = Scope.BROKER
-    """This says whether the setting belongs to brokers, topics or groups. It is ignored if the
-    field `broker` has a name, because then both topics and brokers have the setting."""
+    """Ignored if `broker` has a name, because then both topics and brokers have the setting."""
     dynamic: bool = False
     side_effects: bool = False
 

@@ -36,7 +36,7 @@ CONFIGS: tuple[ConfigDef, ...] = tuple(
         key=lambda definition: definition.name,
     )
 )
-"""These are the definitions of all settings that have an effect in quorate, sorted by name."""
+"""All settings that have an effect in quorate, sorted by name."""
 
 TOPIC_CONFIGS: Mapping[str, ConfigDef] = MappingProxyType(
     {d.name: d for d in CONFIGS if d.scope is not Scope.BROKER}

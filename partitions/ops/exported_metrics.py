@@ -56,5 +56,4 @@ SECTIONS: tuple[Section, ...] = (
     PROCESS,
 )
 METRICS = MappingProxyType({m.name: m for section in SECTIONS for m in section.metrics})
-"""This maps the name of every broker metric to its definition, in the order in which the reference
-documentation lists them."""
+"""By name, in the order of the reference page."""

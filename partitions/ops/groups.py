@@ -50,23 +50,21 @@ class GroupTotals:
     """The figures that one scrape gathers about the groups that this broker coordinates."""
 
     coordinators: dict[str, int] = field(default_factory=dict)
-    """This counts the broker's group coordinators in each state, such as `loading` or `active`."""
+    """The number of coordinators in each state, such as `loading` or `active`."""
     groups: int = 0
     states: dict[str, Counter[str]] = field(
         default_factory=lambda: {kind.name: Counter() for kind in ASSIGNED_KINDS}
     )
-    """For each kind of group whose assignments the broker computes (consumer, share and streams
-    groups), this counts the groups in each state."""
+    """The number of groups in each state, for each of the kinds consumer, share and streams."""
     members: dict[str, int] = field(default_factory=dict)
-    """This maps a group id to its number of members, for at most GROUPS_MAX groups."""
+    """By group id, for at most GROUPS_MAX groups."""
     rebalances: dict[str, int] = field(default_factory=dict)
     lags: dict[str, int] = field(default_factory=dict)
-    """This maps a group id to its total lag, including the partitions omitted from `positions`."""
+    """Each group's total lag, including the partitions omitted from `positions`."""
     unknown_lags: int = 0
     positions: list[OffsetAndLag] = field(default_factory=list)
-    """This lists the committed offset and the lag of each consumer group in each partition, up to
-    `OFFSETS_MAX` entries. Of the group that reaches the limit, the partitions in which it committed
-    first are kept."""
+    """At most `OFFSETS_MAX`. The group that reaches the limit keeps the partitions in which it
+    committed first."""
     left_out: dict[str, int] = field(default_factory=dict)
 
 

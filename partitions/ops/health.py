@@ -12,11 +12,11 @@ class ReadinessFacts(NamedTuple):
     registered: bool
     """True if the broker's copy of the metadata shows this process as registered and not fenced."""
     controller: int | None
-    """This is the controller's node id, or None unless a controller is known and connected."""
+    """The controller's node id; None unless one is known and connected."""
     offline: tuple[str, ...]
-    """These are the names of the broker's offline replicas, each as `topic-partition`."""
+    """The broker's offline replicas, each as `topic-partition`."""
     postponed: int
-    """This counts the new replicas whose creation is postponed because the disk has no space."""
+    """The number of new replicas whose creation waits for disk space."""
     draining: bool
     disk_nearly_full: bool
     engine_stuck: bool
@@ -29,9 +29,9 @@ class CertificateExpiry(NamedTuple):
 
     listener: str
     own: int | None
-    """This is the earliest expiry in the listener's own certificate chain, or None without one."""
+    """The earliest expiry in the listener's own certificate chain; None without one."""
     trusted: int | None
-    """This is the earliest expiry among the certificates that the listener trusts, or None."""
+    """The earliest expiry among the certificates that the listener trusts."""
     problem: str = ""
     """Why renewed files are not in use, if there are any."""
 

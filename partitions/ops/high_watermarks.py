@@ -48,9 +48,8 @@ class HighWatermarks:
         self._image = image
         self._leader = leader
         self._told: dict[int, int] = {}
-        """This caches, by Raft group id, the last high watermark that another broker reported for
-        each partition. A value stays while no replica answers, so that an outage does not clear an
-        alert on consumer lag."""
+        """The last high watermark that another broker reported, by Raft group. A value stays while
+        no replica answers, so that an outage does not clear an alert on consumer lag."""
         self._told_starts: dict[int, int] = {}
         self._unanswered = 0
         self._waiting: list[Callable[[], None]] = []

@@ -44,9 +44,9 @@ class HttpRequest(NamedTuple):
     """A parsed GET request."""
 
     path: str
-    """This is the path of the URL, without the query string."""
+    """Without the query string."""
     accept: str
-    """This is the Accept header in lower case, or "" if the request has none."""
+    """The Accept header in lower case; empty if the request has none."""
     query: str = ""
 
 

@@ -9,8 +9,7 @@ from raftlog.disk.properties import Properties
 
 
 class BrokerMembership(msgspec.Struct, frozen=True):
-    """This is the JSON body of the admin port's `/cluster`, which identifies a broker and the
-    cluster that it belongs to.
+    """The JSON body of the admin port's `/cluster`, which identifies a broker and its cluster.
 
     A broker's container sends it even before it has joined a cluster, while its data directory is
     still empty.
@@ -21,10 +20,10 @@ class BrokerMembership(msgspec.Struct, frozen=True):
     cluster_id: str | None = None
     """The cluster id is None while the data directory is not formatted."""
     founders: tuple[str, ...] = ()
-    """These are the cluster's initial voters, written as in `controller.quorum.voters`."""
+    """The cluster's initial voters, written as in `controller.quorum.voters`."""
     recovery: str = ""
     controller: int | None = None
-    """This is the controller's node id, or None unless a controller is known and connected."""
+    """The controller's node id; None unless one is known and connected."""
 
 
 def of_broker(properties: Properties, controller: int | None) -> BrokerMembership:

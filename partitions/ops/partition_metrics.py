@@ -24,8 +24,7 @@ many partitions."""
 
 
 class ReplicaStatistics(NamedTuple):
-    """This is the state of one of this broker's replicas at the time of a metrics scrape. Its
-    offsets and sizes in bytes are those that `PartitionReplica` reports."""
+    """The state of one replica at the time of a scrape, as `PartitionReplica` reports it."""
 
     topic: str
     partition: int
@@ -33,18 +32,18 @@ class ReplicaStatistics(NamedTuple):
     epoch: int
     high_watermark: int
     stable: int
-    """This is the last stable offset, up to which read_committed consumers may read."""
+    """The last stable offset."""
     start: int
     end: int
     size: int
     assigned: int
     in_sync: int
-    """This counts the in-sync replicas if this broker leads the partition, and is 0 otherwise."""
+    """The number of in-sync replicas if this broker leads, and otherwise 0."""
     preferred: bool
     moving: bool
     """True if this broker leads the partition and is carrying out its reassignment."""
     lags: tuple[tuple[int, int], ...]
-    """If this broker leads, this holds each follower's node id and its lag in Raft entries."""
+    """If this broker leads, each follower's node id and its lag in Raft entries."""
 
 
 @dataclass
@@ -53,11 +52,9 @@ class PartitionTotals:
 
     sources: Sources
     copies: list[ReplicaStatistics] = field(default_factory=list)
-    """This holds the state of up to PARTITIONS_MAX of the broker's replicas, from which a scrape
-    reports per-partition metrics."""
+    """The first PARTITIONS_MAX replicas, which get series of their own."""
     topics: dict[str, ReplicaTraffic] = field(default_factory=dict)
-    """This holds the counters of produced and consumed data by topic name, for at most TOPICS_MAX
-    topics."""
+    """By name, for at most TOPICS_MAX topics."""
     total: ReplicaTraffic = field(default_factory=ReplicaTraffic)
     held: int = 0
     size: int = 0

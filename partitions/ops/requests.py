@@ -28,17 +28,17 @@ class ApiCounters:
 
     def __init__(self, key: ApiKey) -> None:
         self.find = error_finder(key)
-        """This function extracts the error codes from a response of this API."""
+        """The function that extracts the error codes from a response of this API."""
         self.requests = 0
-        """This counts all requests received, whether or not they were answered."""
+        """All that were received, whether or not they were answered."""
         self.bytes_in = self.bytes_out = 0
         """Request bytes are counted without the size prefix, and response bytes with it."""
         self.errors: dict[int, int] = {}
-        """This counts how often each error code was sent. One response may hold several codes."""
+        """How often each error code was sent. One response may hold several."""
         self.latency_us = Histogram()
         """Latency is measured from a request's last byte until its response is encoded."""
         self.throttled_requests = self.throttled_ms = 0
-        """These count the requests that a quota throttled, and the total wait that it imposed."""
+        """The requests that a quota throttled, and their total wait."""
 
     def answered(self, size: int, took_us: int) -> None:
         """Count a response of `size` bytes that was ready `took_us` after its request arrived."""

@@ -24,8 +24,7 @@ PAUSE_EVERY = 200
 
 
 class Window(NamedTuple):
-    """This counts a share group's in-flight records in one partition that this broker leads, for
-    the metrics."""
+    """The counts of a share group's in-flight records in one partition that this broker leads."""
 
     locked: int
     redelivered: int
@@ -33,8 +32,7 @@ class Window(NamedTuple):
 
 
 Windows = dict[tuple[str, str, str], Window]
-"""This maps a share group's id, a topic's name and a partition's number to the counts of the
-group's in-flight records in that partition."""
+"""By share group, topic and partition."""
 
 
 @dataclass

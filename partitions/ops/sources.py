@@ -69,23 +69,23 @@ class Sources:
     transactions: TransactionCoordinators
     metadata: MetadataReplica
     leader: Callable[[int], Leader | None]
-    """This returns the leader of a Raft group, or None if this broker knows of none."""
+    """The leader of a Raft group; None if this broker knows of none."""
     controller_active: Callable[[], bool]
     requests: RequestCounters
     clients: Callable[[], ConnectionStatistics]
     facts: Callable[[], ReadinessFacts]
     throttles: Callable[[], Iterable[QuotaThrottle]]
-    """This returns the clients that are currently over their quotas."""
+    """The clients that are currently over their quotas."""
     high_watermarks: HighWatermarks
     failed_authentications: Callable[[], Mapping[str, int]]
-    """This returns the number of failed authentications for each listener that requires them."""
+    """The count for each listener that requires authentication."""
     certificates: Callable[[], Iterable[CertificateExpiry]]
     delay_partitions: DelayPartitions
     properties: Properties | None = None
-    """These are the properties of the broker's data directory, such as its node and cluster ids."""
+    """Those of the data directory, such as its node and cluster ids."""
     store: Callable[[], StoreMember | None] = lambda: None
-    """This returns the broker's member of the embedded key-value store, or None without one."""
+    """The broker's member of the embedded key-value store, if it has one."""
     pauses: Callable[[], PauseStatistics] = PauseStatistics
-    """This returns statistics on how long the broker's event loop was blocked."""
+    """How long the event loop was blocked."""
     scrub: Callable[[], ScrubStatistics] = ScrubStatistics
     warnings: Callable[[], Iterable[HealthWarning]] = list

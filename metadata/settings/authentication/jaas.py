@@ -13,8 +13,7 @@ PLAIN_MODULE: Final = "org.apache.kafka.common.security.plain.PlainLoginModule"
 KERBEROS_MODULE: Final = "com.sun.security.auth.module.Krb5LoginModule"
 USER_PREFIX: Final = "user_"
 _GAP: Final = r"(?:\s|/\*[\s\S]*?(?:\*/|\Z)|/[^\n\r]*)*+"
-"""This matches white space and comments. In Java's tokenizer, a single slash also begins a
-comment."""
+"""White space and comments. In Java's tokenizer, a single slash also begins a comment."""
 _QUOTED: Final = r""""(?:[^"\\]|\\[\s\S])*+"|'(?:[^'\\]|\\[\s\S])*+'"""
 # Atomic, because before Python 3.11.5 (Debian 12) a possessive repeat keeps part of a failed round.
 _BARE: Final = r"""(?>(?!/\*|//\s)[^\s"';{}])++"""

@@ -33,7 +33,7 @@ _POSIX: Final = {
     "Upper": ("A-Z", r"\p{Uppercase}"),
     "XDigit": ("0-9A-Fa-f", r"\p{Nd}\p{Hex_Digit}"),
 }
-"""This gives the members of each POSIX class: first without Java's flag U, then with it."""
+"""The members of each POSIX class: first without Java's flag U, then with it."""
 _ESCAPED_CLASSES: Final = {
     "d": _POSIX["Digit"],
     "h": (r"\p{Zs}\t\u180e",) * 2,
@@ -53,7 +53,7 @@ _CASES: Final = {
     **dict.fromkeys((r"\p{Ll}", r"\p{Lu}", r"\p{Lt}"), r"\p{LC}"),
     **dict.fromkeys((r"\p{Lowercase}", r"\p{Uppercase}"), r"\p{Cased}"),
 }
-"""This maps a character class to its equivalent under the case-insensitive flag."""
+"""The equivalent of each character class under the case-insensitive flag."""
 _CONTROLS: Final = dict(zip("aefnrt", "\a\x1b\f\n\r\t", strict=True))
 
 _QUOTED: Final = re.compile(r"\\Q(.*?)(?:\\E|\Z)|\\.", re.DOTALL)
@@ -134,7 +134,7 @@ class _Translator:
         self._at = 0
         self._flags = frozenset[str]()
         self._outer: list[frozenset[str]] = []
-        """This stack has the flags to restore at the end of each open group."""
+        """The flags to restore at the end of each open group."""
 
     def translate(self) -> str:
         parts = []

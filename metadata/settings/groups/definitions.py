@@ -9,7 +9,7 @@ from metadata.settings.groups import consumer, share, streams
 GROUPS: tuple[ConfigDef, ...] = (
     consumer.CONSUMER_GROUPS + share.SHARE_GROUPS + streams.STREAMS_GROUPS
 )
-"""These are the broker-level settings for consumer, share and streams groups."""
+"""The broker-level settings."""
 OF_ONE_GROUP: tuple[ConfigDef, ...] = (
     consumer.OF_ONE_GROUP + share.OF_ONE_GROUP + streams.OF_ONE_GROUP
 )

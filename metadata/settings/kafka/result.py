@@ -12,16 +12,15 @@ class Translation:
     that were ignored or refused, and notes for the operator."""
 
     settings: dict[str, str] = field(default_factory=dict)
-    """These are the translated settings, by quorate's names. Malformed values are kept, so that
-    loading reports them."""
+    """By quorate's names. Malformed values are kept, so that loading reports them."""
     sources: dict[str, str] = field(default_factory=dict)
-    """This maps each translated setting to the original setting that it comes from."""
+    """The original setting from which each translated one comes."""
     ignored: list[str] = field(default_factory=list)
-    """These original settings have no effect in quorate."""
+    """The original settings that have no effect in quorate."""
     refused: dict[str, str] = field(default_factory=dict)
-    """These original settings prevent the broker's start. Each is mapped to the reason."""
+    """The original settings that prevent the broker's start, each with the reason."""
     notes: list[str] = field(default_factory=list)
-    """These messages tell the operator what works differently than in Kafka."""
+    """Messages for the operator about what works differently than in Kafka."""
 
     def put(self, name: str, text: str, source: str = "") -> None:
         """Set quorate's setting `name`, and record that it comes from the original setting

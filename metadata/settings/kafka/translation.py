@@ -26,8 +26,8 @@ _SECURITY: Final = re.compile(
     r"|secur|authori[sz]|authenticat|oauth|kerberos|principal|passw|credential|secret|certific"
     r"|keystore|truststore|encrypt|^config\.providers|^max\.connections\.per\.ip\.overrides"
 )
-"""This matches the names of security settings, which are refused if they cannot be honoured. In
-doubt, it matches."""
+"""The names of security settings, which are refused if they cannot be honoured. In doubt, a name
+counts as one."""
 _AS_A_CLIENT: Final = re.compile(
     r"(zookeeper|confluent\.(metrics\.reporter|license|telemetry)|producer|consumer|log4j2?)\..*"
     r"|(listener\.name\..+\.)?("
@@ -38,12 +38,12 @@ _AS_A_CLIENT: Final = re.compile(
     r"|ssl\.(keystore|truststore)\.password|ssl\.allow\.(dn|san)\.changes"
     r"|ssl\.secure\.random\.implementation)"
 )
-"""These settings look like security settings, but can be ignored: they only say how Kafka connects
-to others, what it logs, or how Java reads its key stores."""
+"""Names that look like security settings, but can be ignored: they only say how Kafka connects to
+others, what it logs, or how Java reads its key stores."""
 _WITHOUT_MEANING: Final = frozenset(
     [("broker.id", "-1"), ("security.protocol", "PLAINTEXT"), ("ssl.client.authentication", "NONE")]
 )
-"""These values request nothing (any broker id, no protection), so they are ignored."""
+"""Values that request nothing (any broker id, no protection), and so are ignored."""
 _LISTS: Final = ("process.roles", LISTENERS, ADVERTISED, PROTOCOLS, CONTROLLERS, VOTERS)
 _POLICY: Final = "log.cleanup.policy"
 """For this setting an empty value is kept, and not treated as unset: an empty cleanup policy

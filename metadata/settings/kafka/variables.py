@@ -37,9 +37,9 @@ class Variables(NamedTuple):
 
     translation: Translation
     spellings: Mapping[str, str]
-    """This maps each original setting's name in `translation` to the variable that gave it."""
+    """The variable that gave each original setting in `translation`."""
     cluster_id: str
-    """This is the cluster id, or an empty string if no variable gives one."""
+    """Empty if no variable gives one."""
     users: Mapping[str, str]
     """A new cluster gets these users. The values are their passwords."""
 

@@ -50,10 +50,9 @@ class ObjectStoreUrl(NamedTuple):
 
     scheme: str
     bucket: str
-    """This is the bucket, which Azure calls a container. It is empty for a `file://` URL."""
+    """Azure calls it a container. Empty for a `file://` URL."""
     path: str
-    """This is the path inside the bucket, without a `/` at either end, or a folder's absolute
-    path."""
+    """The path inside the bucket, without a `/` at either end, or a folder's absolute path."""
 
     def __str__(self) -> str:
         if self.scheme == "file":
