@@ -20,9 +20,8 @@ Modules:
 
 - The core is `client`, `routing`, `retry` and `errors`. Start reading there.
 - Connections are in `network`, `dialing`, `socket_base`, `sockets`, `trio_sockets` and `security`.
-- Operations are in `acls`, `clients`, `cluster`, `compaction`, `configs`, `delays`, `groups`,
-  `imports`, `offsets`, `pending_operations`, `records`, `tiering`, `topics`, `transactions` and
-  `users`.
+- Operations are in `acls`, `cluster`, `compaction`, `configs`, `delays`, `groups`, `imports`,
+  `offsets`, `pending_operations`, `records`, `tiering`, `topics`, `transactions` and `users`.
 """
 
 from __future__ import annotations

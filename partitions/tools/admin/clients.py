@@ -6,8 +6,8 @@ from collections.abc import Iterable
 from typing import NamedTuple, TypedDict
 
 from partitions import wire
-from partitions.client import Client, ClientError
-from partitions.client.clients import list_clients
+from partitions.client import Client, ClientError, Destination
+from partitions.client.errors import unless_lacking
 from partitions.tools.admin.broker_views import ASK_S
 from partitions.tools.admin.cluster_description import brokers
 from partitions.tools.admin.connecting import ask_each, silent
@@ -60,7 +60,7 @@ _Parts = dict[int, wire.list_clients.ListedClient]
 async def collect(client: Client) -> ClientListing:
     """List the clients of all registered brokers. Raise Failed if none of them lists any."""
     addresses = await brokers(client)
-    answers = await ask_each(client, addresses, step_s(ASK_S, client.timeout_s), list_clients)
+    answers = await ask_each(client, addresses, step_s(ASK_S, client.timeout_s), _ask)
     missing = silent(addresses, answers)
     found: dict[_Key, _Parts] = {}
     for node, answer in sorted(answers.items()):
@@ -97,6 +97,11 @@ def _row(key: _Key, parts: _Parts) -> ClientRow:
         "writes": _topics(rate for each in own for rate in each.writes),
         "reads": _topics(rate for each in own for rate in each.reads),
     }
+
+
+async def _ask(client: Client, broker: Destination) -> wire.list_clients.ListClientsResponse | None:
+    """Return a broker's clients of the last minute, or None if it does not support ListClients."""
+    return await unless_lacking(client.request(broker, wire.list_clients.ListClientsRequest()))
 
 
 def _topics(rates: Iterable[wire.list_clients.TopicRate]) -> list[TopicRate]:
