@@ -76,7 +76,9 @@ class Settings(NamedTuple):
 def extremes(definition: ConfigDef) -> list[str]:
     """The least and the largest value, and -1 and 0 if they are allowed."""
     if isinstance(definition.rule, Lenient):  # further values count as one of these
-        definition = replace(definition, rule=definition.rule.own)
+        definition = replace(
+            definition, values=definition.values._replace(rule=definition.rule.own)
+        )
     if definition.type not in NUMBERS:
         return [each for each in AGES if definition.name == "share.auto.offset.reset"]
     named = map(int, re.findall(r"-?\d+", definition.rule.allowed))
