@@ -77,7 +77,8 @@ class InsyncGate:
     def check(self, group: Group, wanted: int) -> None:
         """Check before an append that enough replicas are in sync. Raises NOT_ENOUGH_REPLICAS if
         `wanted` is above the majority, and the ISR is smaller."""
-        if not above_majority(group, wanted):
+        # A leader that has just stepped down has no ISR. Raft then refuses the append itself.
+        if not above_majority(group, wanted) or group.node.role is not Role.LEADER:
             return
         size = len(self._isr.members(group))
         if size < wanted:

@@ -14,7 +14,9 @@ from partitions.records import parse_header
 from partitions.replicas.interface import AppendOutcome
 from partitions.replicas.isr import IsrTracker
 from partitions.replicas.min_insync import LAG_TIME_US, InsyncGate
+from partitions.replicas.replica import PartitionReplica
 from partitions.testing import SimBroker, SimClient, SimCluster
+from raftlog.engine.transfer_backoff import TransferBackoff
 from raftlog.testing.reactor import VirtualReactor
 from raftlog.types import ReplicaId, Role
 from tests.partitions.kit import batch_of
@@ -155,6 +157,28 @@ def refusals_during_a_move(before, after):
 @pytest.mark.parametrize("move", MOVES)
 def test_a_move_between_healthy_brokers_lacks_no_replicas(move) -> None:
     assert not refusals_during_a_move(*MOVES[move])
+
+
+def test_a_leader_that_has_stepped_down_in_this_pass_says_so(monkeypatch) -> None:
+    cluster, client = started(7)
+    cluster.run(client.create_topic(TOPIC, 1, 3, {"min.insync.replicas": "3"}))
+    cluster.run(client.produce(TOPIC, 0, batch_of(b"before")))
+    replica = cluster.replicas(TOPIC, 0)[cluster.leader(TOPIC, 0).node]
+    group, resign, errors = replica.group_handle, PartitionReplica._resign, []
+
+    def write_first(self):
+        if self is replica and self.is_leader:
+            batch = memoryview(bytearray(batch_of(b"x")))
+            try:
+                self.append(batch, parse_header(batch), acks=-1, on_done=pytest.fail)
+            except KafkaError as error:
+                errors.append(error.code)
+        resign(self)
+
+    monkeypatch.setattr(PartitionReplica, "_resign", write_first)
+    TransferBackoff(cluster.reactor).start(group, next(iter(group.node.progress)))
+    cluster.run(client.produce(TOPIC, 0, batch_of(b"after")))
+    assert errors == [ErrorCode.NOT_LEADER_OR_FOLLOWER]
 
 
 def test_waiting_for_a_replica_that_does_not_come_costs_little() -> None:
