@@ -171,6 +171,7 @@ def kafka(request: pytest.FixtureRequest) -> Iterator[Kafka]:
             broker.heal()
         broker._end_rebalances()
         faults.still_read |= broker._admin.restore(before, has_failed=faults.has_failed)
+        broker._wait_for_metadata()  # or the next test might still see, and so keep, the topics
 
     # Brokers validate records only against `_schemas`, where the session has the file's schemas.
     shares_schemas = request.config.getini("kafka_apply") and "_schemas" in before.topics
@@ -304,6 +305,8 @@ class Faults:
     def pytest_fixture_setup(self, fixturedef: Any, request: Any) -> Generator[None, Any, None]:
         """Let the next test start `kafka_broker` again if this one has run out of time meanwhile.
         pytest would keep the failure for the whole session."""
+        if fixturedef.scope != "function":
+            self._keep_new_topics()
         outcome = yield
         if fixturedef.argname == "kafka_broker" and fixturedef.func.__module__ == __name__:
             if outcome.excinfo:
@@ -312,9 +315,15 @@ class Faults:
     @pytest.hookimpl(tryfirst=True)
     def pytest_runtest_setup(self, item: pytest.Item) -> None:
         self.has_failed = False
-        if _shares(item) and any(map(item.get_closest_marker, ARGUMENTS)):
+        if _shares(item):
+            self._keep_new_topics()
             with _refusals():
                 _of_test(item)
+
+    def _keep_new_topics(self) -> None:
+        """Let topics that are created outside of tests remain, even with an earlier test's name."""
+        for cluster, _ in self._clusters.values():
+            cluster._admin.deleted.clear()
 
     @pytest.hookimpl(trylast=True)
     def pytest_runtest_teardown(self) -> None:

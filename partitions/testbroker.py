@@ -139,8 +139,11 @@ class Kafka:
             for resource in ([names] if isinstance(names, str) else dict.fromkeys(names))
         ]
         self._admin.create_user(name, permissions)
-        if self._process is not None:
-            self._do("wait_for_user", name)
+        self._wait_for_metadata()
+
+    def _wait_for_metadata(self) -> None:
+        if self._process is not None:  # Otherwise there is only one broker.
+            self._do("wait_for_metadata")
 
     @property
     def schema_registry(self) -> str:

@@ -53,7 +53,7 @@ class FaultInjector:
         self._began = monotonic()
         self._story: list[str] = []
         self._requests_before = 0
-        self.wait_for_user = brokers.wait_for_user
+        self.wait_for_metadata = brokers.wait_for_metadata
 
     def begin_test(self) -> None:
         """Start a new log of faults."""

@@ -17,6 +17,7 @@ from jepsen.links.proxies import Proxies
 from jepsen.systems.brokers import ClientSecurity
 from jepsen.systems.processes import POLL_S, READY_S
 from jepsen.systems.quorate import Quorate
+from metadata.cluster.acls import ANY
 from metadata.cluster.records import FirstUser
 from partitions import wire
 from partitions.client import Address, Client, CoordinatorDestination
@@ -29,6 +30,18 @@ T = TypeVar("T")
 WAL_SEGMENT_BYTES: Final = 8 * 1024 * 1024
 """Small, because each broker preallocates two segments."""
 SETTLE_S: Final = 15.0
+ALL_USERS: Final = wire.describe_user_scram_credentials.DescribeUserScramCredentialsRequest(
+    users=None
+)
+ALL_ACLS: Final = wire.describe_acls.DescribeAclsRequest(
+    resource_type_filter=ANY,
+    resource_name_filter=None,
+    pattern_type_filter=ANY,
+    principal_filter=None,
+    host_filter=None,
+    operation=ANY,
+    permission_type=ANY,
+)
 ENCRYPTED: Final = (
     "this fault has to read the requests, which TLS hides in the secure mode. Kills, pauses and "
     "partitions work there"
@@ -162,18 +175,26 @@ class Brokers(Quorate):
             views.append({(name, part.partition_index): part.leader_id for name, part in parts})
         return all(view == views[0] for view in views)
 
-    def wait_for_user(self, name: str) -> None:
-        """Wait until the running brokers know a new user. One that is cut off never does, so the
-        wait has a limit."""
-        request = wire.describe_user_scram_credentials.DescribeUserScramCredentialsRequest(
-            users=None
-        )
+    def wait_for_metadata(self) -> None:
+        """Wait until the running brokers list the same topics, users and ACLs. They apply a change
+        a moment after it is acknowledged. One that is cut off never does, so the wait has a limit.
+        """
 
-        def knows(node: int) -> bool:
-            answer = self._ask(node, lambda client: client.send(self.address(node), request))
-            return answer is not None and any(each.user == name for each in answer.results)
+        def agree() -> bool:
+            views = [self._ask(node, partial(self._view, node=node)) for node in self.running()]
+            return all(view is not None and view == views[0] for view in views)
 
-        _eventually(lambda: all(map(knows, self.running())))
+        _eventually(agree)
+
+    async def _view(self, client: Client, node: int) -> set[object]:
+        at = self.address(node)
+        topics = await client.send(at, wire.metadata.MetadataRequest(topics=None))
+        view: set[object] = {(each.name, each.topic_id) for each in topics.topics}
+        if self._keys:
+            users, acls = await client.send(at, ALL_USERS), await client.send(at, ALL_ACLS)
+            view |= {each.user for each in users.results}
+            view |= {(on.resource_name, repr(acl)) for on in acls.resources for acl in on.acls}
+        return view
 
     def knows_all(self, node: int) -> bool:
         """Return whether the node answers Metadata requests, and lists all brokers in them."""

@@ -50,6 +50,7 @@ OPTIONS = """
 import os, signal
 from pathlib import Path
 import pytest
+from confluent_kafka import Producer
 from confluent_kafka.admin import AdminClient, ConfigResource
 
 mark = pytest.mark.kafka_broker
@@ -59,6 +60,12 @@ def setting(kafka, name):
     admin = AdminClient(kafka.client_settings() | {"log_level": 0})
     (found,) = admin.describe_configs([ConfigResource("broker", "1")]).values()
     return found.result(60)[name].value
+
+def create(kafka):
+    producer = Producer(kafka.client_settings())
+    producer.produce("orders", "1")
+    assert producer.flush(60) == 0
+    assert kafka.topics() == {"orders"}
 
 @pytest.fixture(scope="session")
 def alarm():
@@ -86,6 +93,29 @@ def test_of_marks(kafka, count):
 @mark(settings={"num.partitions": 2})
 def test_equal_to_the_session(kafka):
     assert kafka.bootstrap == seen[2]
+
+@pytest.fixture
+def left_open():
+    producers = []
+    yield producers
+    producers[0].produce("orders", "after the clean-up")
+    assert producers[0].flush(60) == 0
+
+def test_leaves_a_producer(left_open, kafka):
+    create(kafka)
+    left_open.append(Producer(kafka.client_settings()))
+
+def test_its_topic_is_not_back(kafka):
+    assert kafka.topics() == set()
+
+@pytest.fixture(scope="module")
+def orders(kafka_broker):
+    create(kafka_broker)
+
+def test_a_fixture_takes_the_name(orders, kafka): pass
+
+def test_its_topic_remains(kafka):
+    assert kafka.topics() == {"orders"}
 
 @pytest.mark.bad_day(1, settings={"auto.leader.rebalance.enable": True})
 def test_own_setting_wins(kafka):
@@ -123,7 +153,7 @@ def test_settings_of_the_session_and_of_marks(project, monkeypatch):
     (project / "test_options.py").write_text(OPTIONS)
     (project / "pytest.ini").write_text(INI)
     said = run(project, "test_options.py", "-p", "no:randomly", limit_s=SESSION_S).stdout
-    assert "1 failed, 8 passed, 4 errors" in said, said
+    assert "1 failed, 12 passed, 4 errors" in said, said
     for reason in (
         "Timeout",
         "no client of the test has sent a request",
