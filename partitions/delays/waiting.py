@@ -106,7 +106,8 @@ class WaitingRecords:
 
     def listed(self, after: Key | None, max_records: int, max_bytes: int) -> WaitingPage | None:
         """List the next undelivered records after the (due time, offset) `after`, in order of
-        delivery. The list may be empty although more records follow."""
+        delivery. The list may be empty although more records follow. None means that the index is
+        not ready."""
         self.follow()
         held, cancelled = self._read_held(), self.cancellations.due_by_offset
         records = self._index.listed(after, max_records, max_bytes, cancelled)

@@ -1,7 +1,7 @@
-"""The URL of the cluster's object store, and the address of a store's server.
+"""Parses the URL and the endpoint of the cluster's object store.
 
-Neither may hold credentials, since settings of this type are shown to clients. No message here
-repeats any part of a refused text.
+Neither may hold credentials, because clients can read both settings. Errors never quote an invalid
+value, which may contain a secret.
 """
 
 from __future__ import annotations

@@ -98,9 +98,9 @@ def _of_address_space(root: Path) -> Iterator[MemoryLimit]:
 
 
 def segment_bytes_max(settings: BrokerSettings) -> int:
-    """Return the largest segment size that `ulimit -f` allows, leaving space for one more batch.
+    """Return the cap on a segment's size: half of `ulimit -f`, so that one more batch fits.
 
-    Raise Misconfigured if the write-ahead log's files may not fit under that limit.
+    Raise Misconfigured if the write-ahead log's files or a request may not fit under that limit.
     """
     size, _ = resource.getrlimit(resource.RLIMIT_FSIZE)
     if size == resource.RLIM_INFINITY:

@@ -245,7 +245,7 @@ def _offsets(found: Mapping[int, Offset]) -> dict[int, int]:
 async def fetch(
     client: Client, topic: str, number: int, offset: int, size: int, committed: bool
 ) -> wire.fetch.PartitionData:
-    """Fetch from one partition. With `client` and `topic` bound, this is the `Fetch` of a scan."""
+    """Fetch from one partition. A scan gets this function with `client` and `topic` bound."""
     partition = TopicPartition(topic, number)
     return await records.fetch(client, partition, offset, max_bytes=size, committed=committed)
 
