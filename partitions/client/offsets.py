@@ -7,7 +7,7 @@ from typing import Final, NamedTuple
 
 from partitions import wire
 from partitions.client.client import Client
-from partitions.client.errors import ClientError
+from partitions.client.errors import ClientError, unless_lacking
 from partitions.client.routing import CoordinatorDestination, TopicPartition, by_topic
 from partitions.errors import ErrorCode
 from raftlog.addresses import Address
@@ -116,6 +116,33 @@ async def committed(
         )
         for topic in response.topics
         for part in topic.partitions
+    }
+
+
+async def pending(client: Client, group: str, topics: Iterable[str]) -> set[TopicPartition]:
+    """Return the partitions of `topics` in which an open transaction has an offset of the group.
+
+    Brokers before Kafka 2.5 cannot tell, and have none.
+    """
+    asked = [
+        wire.offset_fetch.OffsetFetchRequestTopic(
+            name=topic.name or "", partition_indexes=[x.partition_index for x in topic.partitions]
+        )
+        for topic in (await client.metadata(topics)).topics
+        if topic.partitions
+    ]
+    request = wire.offset_fetch.OffsetFetchRequest(
+        group_id=group, topics=asked, require_stable=True
+    )
+    unstable = ErrorCode.UNSTABLE_OFFSET_COMMIT
+    response = await unless_lacking(
+        client.request(CoordinatorDestination(group), request, version=7, accept=[unstable])
+    )
+    return {
+        TopicPartition(topic.name, part.partition_index)
+        for topic in (response.topics if response else ())
+        for part in topic.partitions
+        if part.error_code == unstable
     }
 
 

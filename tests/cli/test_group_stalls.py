@@ -88,6 +88,15 @@ def test_an_open_transaction_is_named_until_it_ends(quorate, broker, producer):
     assert not described(quorate, "g")["open_transactions"]
 
 
+def test_deleting_the_offsets_of_a_topic_covers_pending_ones(quorate, broker, producer):
+    broker.run(producer.commit_offsets(SimCommitter("new"), {T1: 7}))
+    result = quorate("group", "delete-offsets", "new", "--topic", "t")
+    assert (result.code, result.out.split()[3:]) == (ExitCode.OK, ["t", "1", "deleted"])
+    broker.run(producer.end(commits=True))
+    broker.run(producer.start())
+    assert not broker.committed("new")
+
+
 def test_what_a_broker_does_not_tell_is_unknown(quorate, broker, producer):
     def as_released(response):
         response.api_keys = [

@@ -16,7 +16,7 @@ from cli.shared_options import Target, dry_run_option, output_option, target_opt
 from cli.terminal.output import echo, emit_json, emit_record, emit_rows, note
 from metadata.input.partition_names import not_described
 from metadata.input.text import hint
-from partitions.client import Client, ClientError, TopicPartition
+from partitions.client import Client, ClientError, TopicPartition, offsets
 from partitions.client.groups import descriptions, resets
 from partitions.client.groups.descriptions import GroupProtocol
 from partitions.client.groups.progress import positions
@@ -433,13 +433,15 @@ async def _check_offsets(
 async def _named(
     client: Client, group: str, wanted: tuple[PartitionSelection, ...]
 ) -> list[TopicPartition]:
-    """Expand --topic into partitions. A whole topic stands for those with committed offsets.
+    """Expand --topic into partitions. A whole topic stands for those with offsets, even pending.
 
-    The topic itself is not looked up, because it may have been deleted.
+    Pending offsets are read first, so that one whose transaction commits meanwhile is not missed.
+    The topic need not exist, because it may have been deleted.
     """
     whole = {topic for topic, partitions in wanted if not partitions}
     found = {TopicPartition(topic, number) for topic, partitions in wanted for number in partitions}
     if whole:
+        found |= await offsets.pending(client, group, sorted(whole))
         found |= {each for each in await positions(client, group) if each.topic in whole}
         if nothing := whole - {topic for topic, _ in found}:
             if isinstance(why := await why_unlisted(client, *sorted(nothing)), Denied):
