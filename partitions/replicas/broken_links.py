@@ -8,6 +8,7 @@ Earlier releases do not know the call, so a link between two of them counts as w
 
 from __future__ import annotations
 
+import textwrap
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from typing import Final, NamedTuple
@@ -95,7 +96,7 @@ class LinkWatch:
         heard, failures = self._heard(), []
         for node in sorted({*self._brokers()}.difference(heard, [self._engine.me.node])):
             error, responds = self._dial_failure(node) or (SILENT, False)
-            failures.append((node, error[:ERROR_CHARACTERS_MAX], responds))
+            failures.append((node, textwrap.shorten(error, ERROR_CHARACTERS_MAX), responds))
         return heard, failures
 
     def _serve(self, sender: ReplicaId, arguments: object, on_answer: OnAnswer) -> None:

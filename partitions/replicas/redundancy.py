@@ -77,6 +77,8 @@ class StopRisk(NamedTuple):
     cut_off: tuple[int, ...] = ()
     """Those that run, but do not count because of the broken `links`."""
     links: tuple[BrokenLink, ...] = ()
+    link_effect: str = ""
+    """Why the `links` matter, if the brokers that stay do not need them."""
 
     @property
     def brokers(self) -> list[int]:
@@ -93,8 +95,10 @@ class StopRisk(NamedTuple):
         missed += [f"broker {node} is shutting down" for node in self.leaving]
         missed += [f"the disk of broker {node} is full or hangs" for node in self.not_storing]
         missed += map(str, self.links)
-        is_explained = self.cause is RiskCause.OTHERS_BEHIND and bool(missed)
-        return ", and ".join(missed if is_explained else [self.cause.value, *missed])
+        is_unasked = self.cause is RiskCause.NO_LEADER and self.links and not self.down
+        is_explained = is_unasked or (self.cause is RiskCause.OTHERS_BEHIND and missed)
+        text = ", and ".join(missed if is_explained else [self.cause.value, *missed])
+        return f"{text}, so {self.link_effect}" if self.link_effect else text
 
 
 class Lag(NamedTuple):
@@ -352,12 +356,19 @@ class Redundancy:
             for link in links
             if {link.low, link.high} == {node, leader if node in up else self._engine.me.node}
         }
+        effects = [
+            f"broker {node} cannot catch up with the leader"
+            if leader in (link.low, link.high)
+            else f"the replicas on broker {node} cannot be checked"
+            for node, link in cut.items()
+        ]
         missed = [node for node in missed if node not in cut]
         statuses = {node: self._engine.reachability.status(node) for node in missed if node in up}
         unwell = {node: status for node, status in statuses.items() if status != WELL}
         return risk._replace(
             cut_off=tuple(cut),
             links=tuple(cut.values()),
+            link_effect=" and ".join(effects),
             down=tuple([node for node in missed if node not in up]),
             behind=tuple([node for node in statuses if node not in unwell]),
             leaving=tuple([node for node in unwell if unwell[node].is_stopping]),

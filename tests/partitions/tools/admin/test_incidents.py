@@ -6,6 +6,7 @@ import pytest
 
 from cli.exits import ExitCode
 from partitions.ops import slow_broker
+from partitions.replicas.broken_links import LinkWatch
 from partitions.testing.network import address_of
 from raftlog.metrics.pauses import Pauses
 from tests.partitions.tools.admin.test_redundancy import SECOND_US, counted, document
@@ -65,7 +66,18 @@ def test_can_stop_names_a_broken_link_whichever_broker_is_asked(quorate, simulat
     for node in (1, 2, 3):
         out = quorate("broker", "can-stop", str(node)).out
         assert "brokers 1 and 3 cannot connect to each other (Connection timed out)" in out
-        assert "down" not in out and "caught up" not in out
+        assert "down" not in out and "caught up" not in out and "no leader" not in out
+        if node != 2:
+            assert f"so broker {4 - node} cannot catch up with the leader" in out
+            assert f"so the replicas on broker {4 - node} cannot be checked" in out
+
+
+def test_a_long_error_of_a_link_is_cut_at_a_word(quorate, simulated, monkeypatch):
+    failure = property(lambda watch: lambda node: ("certificate " * 50, True))
+    monkeypatch.setattr(LinkWatch, "_dial_failure", failure, raising=False)
+    simulated.cut_link(1, 3)
+    wait(simulated, 10)
+    assert " certificate [...])" in quorate("broker", "can-stop", "2").out
 
 
 @pytest.mark.parametrize("fault", ["kill", "kill two", "pause", "power off"])
