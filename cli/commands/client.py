@@ -45,7 +45,7 @@ def client() -> None:
 @click.option(
     "--topic",
     shell_complete=complete_topics,
-    help="Only the clients that write or read this topic, the busiest in it first.",
+    help="Only the clients that write or read this topic, its busiest writer first.",
 )
 @click.option("--user", metavar="NAME", help="Only the clients of this user.")
 @click.option("--watch", is_flag=True, help="Refresh every two seconds, until Ctrl-C.")

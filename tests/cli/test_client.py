@@ -76,6 +76,15 @@ def test_a_topic_and_a_user_select_clients(quorate, busy):
     assert (result.code, rows) == (0, {})
 
 
+def test_the_writers_of_a_topic_come_before_its_readers():
+    def row(name, kind, rate):
+        rates = [{"topic": "t", "bytes_per_s": rate}]
+        return {"client_id": name, "writes": [], "reads": [], kind: rates}
+
+    rows = [row("slow", "reads", 5), row("victim", "reads", 192), row("flood", "writes", 191)]
+    assert [x["client_id"] for x in clients.of_topic(rows, "t")] == ["flood", "victim", "slow"]
+
+
 def test_a_client_id_stays_text(quorate, simulated, monkeypatch):
     simulated.run(client_of(simulated, ODD).brokers())
     assert ODD in listed(quorate)[1]

@@ -113,8 +113,8 @@ def _topics(rates: Iterable[wire.list_clients.TopicRate]) -> list[TopicRate]:
 
 
 def of_topic(rows: Iterable[ClientRow], topic: str) -> list[ClientRow]:
-    """Return the clients that write or read `topic`, the busiest in that topic first. Their other
-    topics are left out, but still count in their totals."""
+    """Return the clients that write `topic`, the busiest in it first, and then its readers, which
+    only get what was written. Their other topics are left out, but still count in their totals."""
     found = []
     for row in rows:
         own = row.copy()
@@ -122,9 +122,11 @@ def of_topic(rows: Iterable[ClientRow], topic: str) -> list[ClientRow]:
         own["reads"] = [each for each in row["reads"] if each["topic"] == topic]
         if own["writes"] or own["reads"]:
             found.append(own)
-    return sorted(
-        found, key=lambda row: -sum(x["bytes_per_s"] for x in row["writes"] + row["reads"])
-    )
+    return sorted(found, key=lambda row: (-_total(row["writes"]), -_total(row["reads"])))
+
+
+def _total(rates: list[TopicRate]) -> float:
+    return sum(each["bytes_per_s"] for each in rates)
 
 
 def names(row: ClientRow) -> dict[str, str]:

@@ -27,7 +27,7 @@ async def of_cluster(visit: Visit) -> Data:
 
 @routes.page("/topics/{topic}/clients", "topic_clients.html")
 async def of_topic(visit: Visit, topic: str) -> Data:
-    """List the clients that write or read a topic, the busiest in that topic first."""
+    """List the clients that write or read a topic, its busiest writer first."""
     parts = await partitions_of(visit, topic)
     return {"topic": topic, "summary": summary(parts), **await _listed(visit, topic)}
 
