@@ -185,6 +185,12 @@ _NOT_ACCEPTED: Final = (
     "it does not accept the certificate of this side: does it trust the CA, and is the host name "
     "that it connects to in the certificate?"
 )
+_INVALID_PURPOSE: Final = 26
+"""OpenSSL's X509_V_ERR_INVALID_PURPOSE."""
+_USAGES: Final = (
+    "; its extended key usage must have serverAuth for a server, clientAuth for a client, and both "
+    "for a broker's peer"
+)
 _REASONS: Final = {
     "PEER_DID_NOT_RETURN_A_CERTIFICATE": "it has sent no certificate, which is required here",
     "UNSUPPORTED_PROTOCOL": "it has none of the accepted TLS versions",
@@ -202,6 +208,7 @@ _REASONS: Final = {
 def explain(error: ssl.SSLError) -> str:
     """Translate OpenSSL's error about a failed handshake into a message for the operator."""
     if isinstance(error, ssl.SSLCertVerificationError):
-        return f"its certificate is refused: {error.verify_message}"
+        advice = _USAGES if error.verify_code == _INVALID_PURPOSE else ""
+        return f"its certificate is refused: {error.verify_message}{advice}"
     reason = error.reason or str(error)
     return _REASONS.get(reason, f"the TLS handshake failed: {reason.replace('_', ' ').lower()}")

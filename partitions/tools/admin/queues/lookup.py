@@ -34,6 +34,8 @@ class ShareQueue(NamedTuple):
     group: str
     dead_letter_topic: str | None
     """None if the topic does not exist, or is hidden from the user."""
+    configured_topic: str | None = None
+    """The dead-letter topic that the group's settings name, whether it exists or not."""
 
 
 async def dead_letter_topics(client: Client, groups: Collection[str]) -> dict[str, str]:
@@ -95,6 +97,7 @@ async def all_queues(client: Client, topics: Collection[str]) -> list[ShareQueue
             topic,
             group,
             by_group[group] if by_group[group] in topics else None,
+            by_group[group],
         )
         for topic, group in pairs
     ]
@@ -111,7 +114,7 @@ async def find_queue(client: Client, name: str) -> ShareQueue:
     topic, _, group = name.partition(":")
     topics = await require_queue(client, topic)
     chosen = group or topic
-    dead_letter_topic = (await dead_letter_topics(client, [chosen])).get(chosen)
+    dead_letter_topic = configured = (await dead_letter_topics(client, [chosen])).get(chosen)
     if dead_letter_topic is None and not group:
         queues = []
         if ConfigSource.DYNAMIC_GROUP not in await _setting_sources(client, topic):
@@ -125,7 +128,7 @@ async def find_queue(client: Client, name: str) -> ShareQueue:
     if dead_letter_topic is None:
         raise NotFound(f"no such queue: {name}", "`quorate queue list` lists the queues")
     return ShareQueue(
-        name, topic, chosen, dead_letter_topic if dead_letter_topic in topics else None
+        name, topic, chosen, dead_letter_topic if dead_letter_topic in topics else None, configured
     )
 
 

@@ -125,6 +125,11 @@ class ReplayOutcome:
 def require_dead_letter_topic(queue: ShareQueue) -> str:
     """Return the name of the dead-letter topic of `queue`. Raise NotFound if it has none that the
     user may describe."""
+    if queue.dead_letter_topic is None and queue.configured_topic:
+        raise NotFound(
+            f"the dead letters of {queue.name} go to the topic {queue.configured_topic}, which "
+            "does not exist, or is hidden from you"
+        )
     if queue.dead_letter_topic is None:
         raise NotFound(f"{queue.name} has no topic for dead letters, or it is hidden from you")
     return queue.dead_letter_topic

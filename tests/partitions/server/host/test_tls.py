@@ -274,7 +274,7 @@ def test_changed_files_are_used_and_broken_ones_are_not(tmp_path: Path) -> None:
 
 RENEWALS = {
     "needs the URI quorate:node:1": lambda: issue(AUTHORITY, 2),
-    "purpose": lambda: issue(AUTHORITY, 1, usages=[ExtendedKeyUsageOID.SERVER_AUTH]),
+    "purpose.*both": lambda: issue(AUTHORITY, 1, usages=[ExtendedKeyUsageOID.SERVER_AUTH]),
     "issuer|signature|authority": lambda: issue(trustme.CA(), 1),
 }
 

@@ -213,6 +213,15 @@ def test_a_new_topic_of_dead_letters_inherits_no_marks(shop):
     assert shop.replay() == ({"orders": 3}, [])
 
 
+def test_a_deleted_topic_of_dead_letters_is_named(shop):
+    shop.reject("orders", Record())
+    shop.run(shop.cluster.client().delete_topic(DEAD))
+    shop.run(shop.client.network.sleep(0.2))
+    for name in ("orders", "orders:workers"):
+        result = shop.quorate("queue", "dead-letters", name)
+        assert result.code == 1 and f"the topic {DEAD}, which does not exist" in result.err
+
+
 def test_a_bad_delay_does_not_stall_dead_letters_that_go_to_a_delay_topic(shop):
     shop.set("payroll", {"cleanup.policy": "compact"})
     shop.set(DEAD, {"delay.target.topic": "payroll"})
