@@ -253,7 +253,7 @@ class Faults:
 
     def __init__(self) -> None:
         self.is_shared = False
-        """This is true if some collected test uses the fixture `kafka_broker` directly."""
+        """Whether some collected test uses the fixture `kafka_broker` directly."""
         self.shared_size = 0
         """If tests that are marked for fault injection use the fixture `kafka_broker`, this is the
         number of brokers in that fixture's cluster. Otherwise it is 0."""

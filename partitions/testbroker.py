@@ -76,7 +76,7 @@ class Kafka:
         """The bootstrap servers for clients: host:port, separated by commas."""
         self._process = process
         self._registries: list[_Registry] = []
-        """This is a stack with one schema registry for each open `own_schema_registry` block."""
+        """One schema registry for each open `own_schema_registry` block, the innermost last."""
         self._turn = Lock()
         self._own_bootstrap = bootstrap
         """The addresses for the fixture's own requests, which meet no proxy and do not count as the
