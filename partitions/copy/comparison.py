@@ -14,6 +14,7 @@ from typing import NamedTuple
 
 from metadata.settings import topic_definition
 from partitions.client import delays
+from partitions.client.groups.progress import GroupPosition
 from partitions.copy import entries
 from partitions.copy.cluster import settings
 from partitions.copy.entries import ClusterEntry, Made
@@ -23,11 +24,14 @@ from partitions.copy.model import (
     UNREADABLE,
     ClusterDescription,
     CopiedGroup,
+    CopiedOffset,
     CopySubject,
     OffsetSpan,
     SourceTopic,
     offsets_text,
 )
+from partitions.records.dead_letters import REPLAY_GROUP
+from partitions.records.unsent import decode_entry
 
 
 class CopyVerdict(StrEnum):
@@ -85,16 +89,20 @@ class CopyComparison(NamedTuple):
         return found
 
 
-def is_purge(group_offsets: Collection[int], start: int) -> bool:
-    """Return whether deleting a partition's records before `start` was a *purge*: it has consumer
-    groups, and all of them had read that far."""
-    return bool(group_offsets) and min(group_offsets) >= start
+def is_purge(topic: str, groups: Mapping[str, CopiedOffset | GroupPosition], start: int) -> bool:
+    """Return whether deleting a partition's records before `start` was a *purge*: all its `groups`
+    (at least one) had read that far, or a replay had sent these dead letters back."""
+    if (replay := groups.get(REPLAY_GROUP + topic)) and replay.offset >= start:
+        # A replay's offset passes dead letters that it could not send. Its metadata lists those.
+        entry = decode_entry(replay.metadata or "")
+        if not replay.metadata or (entry and entry.bounds[0] >= start):
+            return True
+    return bool(groups) and min(each.offset for each in groups.values()) >= start
 
 
 def purge_text(start: int, end: int) -> str:
-    """Return the message for records that the source deleted before they were copied, but after all
-    groups had read them."""
-    return f"the source has purged {offsets_text(start, end)}, which all its groups had read"
+    """Return the message for records that the source purged before they were copied."""
+    return f"the source has purged {offsets_text(start, end)}, consumed but not copied"
 
 
 def overtaken_text(start: int, end: int) -> str:

@@ -20,6 +20,7 @@ they keep their buffer alive. Timestamps are milliseconds since 1970.
     latest_values  reads the last value of each key quickly
     imported       adapts the batches of another cluster, for restores and mirrors
     dead_letters   the header names of dead-letter records
+    unsent         encodes which dead letters a replay has still to send back
 """
 
 from __future__ import annotations

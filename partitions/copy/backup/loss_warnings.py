@@ -17,7 +17,7 @@ from partitions.copy.backup.layout import RecoveryPoint, Setback
 from partitions.copy.backup.packed import PackedList
 from partitions.copy.backup.repository import Repository
 from partitions.copy.comparison import is_purge
-from partitions.copy.model import SourceTopic
+from partitions.copy.model import CopiedOffset, SourceTopic
 
 
 class Sign(NamedTuple):
@@ -162,13 +162,13 @@ class Accidents:
         return True
 
     def _is_purged(self, topic: SourceTopic) -> bool:
-        offsets: dict[int, list[int]] = {}
+        offsets: dict[int, dict[str, CopiedOffset]] = {}
         for group in self._point.description.groups:
             for each in group.offsets:
                 if each.topic_id == topic.id:
-                    offsets.setdefault(each.partition, []).append(each.offset)
+                    offsets.setdefault(each.partition, {})[group.name] = each
         return all(
-            is_purge(offsets.get(number, ()), span.start)
+            is_purge(topic.name, offsets.get(number, {}), span.start)
             for number, span in enumerate(topic.partitions)
             if span and span.start
         )

@@ -169,8 +169,7 @@ class ClusterSource:
         self, read: Mapping[SourcePartition, CopyChunk | CopyFaultCause]
     ) -> dict[SourcePartition, CopyFaultCause]:
         """Find the partitions in `read` whose records were deleted in the source before they were
-        copied, but after every consumer group had read them. Return a harmless cause (PURGED) for
-        each.
+        copied, but in a purge (see `is_purge`). Return a harmless cause (PURGED) for each.
 
         The groups' offsets are fetched again, because an application commits just before it deletes
         records. The offsets from the start of this round of copying would be too old. They must be
@@ -187,10 +186,12 @@ class ClusterSource:
         groups, found = await group_positions(self._client, self._groups, stable_in), {}
         for topic_partition, (_, start, end, _) in overtaken.items():
             partition = self._partition(topic_partition)
-            readers = [
-                own[partition].offset for own in groups.positions.values() if partition in own
-            ]
-            if is_purge(readers, end) and not groups.denied:
+            readers = {
+                name: own[partition]
+                for (name, _), own in groups.positions.items()
+                if partition in own
+            }
+            if is_purge(partition.topic, readers, end) and not groups.denied:
                 found[topic_partition] = CopyFaultCause(
                     CopyFaultKind.PURGED, start, end, purge_text(start, end)
                 )

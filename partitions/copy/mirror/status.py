@@ -242,8 +242,7 @@ class _Audit:
         self, there: ClusterDescription, topic: SourceTopic, copy: SourceTopic
     ) -> Iterator[ComparisonFinding]:
         """Yield findings about records that the source deleted before the mirror had copied them.
-        They are a difference, unless all consumer groups had read them, or a first copy is about to
-        skip them."""
+        They are a difference, unless they were purged, or a first copy is about to skip them."""
         for text in self._journal.section(PURGED).get(topic.id, ()):
             yield ComparisonFinding(CopySubject.PARTITION, CopyVerdict.NOTICE, text)
         for number, (span, copied) in enumerate(
@@ -283,15 +282,14 @@ class _Audit:
 
 
 def is_purged(source: ClusterDescription, topic: SourceTopic, partition: int) -> bool:
-    """Return whether the source partition has consumer groups, and all of them have committed at
-    least its log start offset, so that none needs the deleted records. It is False if groups may be
-    hidden from this user."""
+    """Return whether the records before the source partition's log start offset were purged. It is
+    False if groups may be hidden from this user."""
     span = topic.partitions[partition]
     if span is None or source.denied or HIDDEN_GROUPS in source.omitted:
         return False
-    committed = [each for group in source.groups for each in group.offsets]
-    own = [e.offset for e in committed if (e.topic_id, e.partition) == (topic.id, partition)]
-    return is_purge(own, span.start)
+    committed = [(group.name, each) for group in source.groups for each in group.offsets]
+    own = {name: e for name, e in committed if (e.topic_id, e.partition) == (topic.id, partition)}
+    return is_purge(topic.name, own, span.start)
 
 
 def _with_topics(source: ClusterDescription, topics: list[SourceTopic]) -> ClusterDescription:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from metadata.settings.consistency import DEAD_LETTERS
-from partitions.client import TopicPartition, configs, topics
+from partitions.client import TopicPartition, configs, offsets, topics
 from partitions.client.groups import progress, resets
 from partitions.client.groups.descriptions import GroupProtocol
 from partitions.client.groups.share_consumer import ShareConsumer
@@ -13,6 +13,7 @@ from partitions.copy.cluster import describing
 from partitions.copy.cluster.describing import _done
 from partitions.copy.mirror.following import Mirror
 from partitions.copy.mirror.promotion import Promotion
+from partitions.copy.mirror.status import is_purged
 from partitions.copy.model import DELIVERY_COUNTS, OffsetSpan
 from partitions.records import Record
 from partitions.tools.admin.queues.lookup import ShareQueue
@@ -143,21 +144,30 @@ def test_a_message_that_arrives_after_the_lag_was_read_is_not_skipped(monkeypatc
 
 
 @pytest.mark.parametrize("kind", ["backup", "mirror"])
-def test_a_replay_is_no_loss_but_a_trim_of_later_dead_letters_is(kind):
+@pytest.mark.parametrize(("lags", "stays"), [(False, False), (True, False), (True, True)])
+def test_a_replay_is_no_loss_but_a_trim_of_later_dead_letters_is(kind, lags, stays):
+    """With `lags`, another group has read no dead letter. With `stays`, one cannot be sent back."""
     site, origin = Site(), (("__dlq.errors.topic", b"t"), ("__dlq.errors.partition", b"0"))
+    letter = Record(value=b"job", headers=origin)
     site.run(work(site, (0, 1, 2, 3)))
     site.run(site.topic("dlq.t"))
     site.run(configs.alter(site.old, configs.ConfigOwnerType.GROUP, {"q": {DEAD_LETTERS: "dlq.t"}}))
+    if lags:
+        site.run(offsets.commit(site.old, "monitor", {TopicPartition("dlq.t", 0): 0}))
     copy = getattr(site.process(), kind)()
     site.run(copy.cycle())
-    site.run(site.write("dlq.t", Record(value=b"job", headers=origin)))
+    site.run(site.write("dlq.t", letter, *[Record(value=b"no origin"), letter] * stays))
     outcome = site.run(Replay(site.old, ShareQueue("t", "t", "q", "dlq.t")).run())
-    assert outcome.destinations == {"t": 1}
-    done = site.run(copy.cycle())
-    assert done.faults == [] and "dlq.t-0: the source has purged offset 0" in done.notices[0]
-    site.run(site.write("dlq.t", Record(value=b"job", headers=origin)))
+    assert (outcome.destinations, outcome.stayed) == ({"t": 1 + stays}, stays)
+    source = site.run(describing.describe_cluster(site.old, "dlq.t".__eq__, with_users=False))
+    assert is_purged(source, source.topics[0], 0)
+    if not stays:
+        done = site.run(copy.cycle())
+        assert done.faults == [] and "dlq.t-0: the source has purged offset 0" in done.notices[0]
+        site.run(site.write("dlq.t", letter))
     site.run(site.old.delete_records("dlq.t", 0, 2))
-    assert [(each.kind, each.start) for each in site.run(copy.cycle()).faults] == [("overtaken", 1)]
+    faults = site.run(copy.cycle()).faults
+    assert [(each.kind, each.end) for each in faults] == [("overtaken", 2)]
 
 
 @pytest.mark.parametrize(

@@ -6,5 +6,5 @@ A queue is a topic, a share group that reads it, and that group's dead-letter to
 - `stats` sums up a queue's state, and `progress` counts the messages between two offsets.
 - `replay` sends dead letters back. `dead_letters` parses their headers, and `origins` decides where
   each one goes.
-- `unsent` tracks which dead letters are still to be sent, and `journal` stores that in the cluster.
+- `journal` stores which dead letters are still to be sent (`partitions.records.unsent`).
 """

@@ -20,7 +20,7 @@ from partitions import wire
 from partitions.client import Client, ClientError, CoordinatorDestination, TopicPartition, offsets
 from partitions.errors import ErrorCode
 from partitions.records.dead_letters import REPLAY_GROUP
-from partitions.tools.admin.queues.unsent import (
+from partitions.records.unsent import (
     JournalEntry,
     Unsent,
     decode_entry,

@@ -44,6 +44,7 @@ from partitions.client import Client, ClientError, TopicPartition, records, topi
 from partitions.client.routing import ANY
 from partitions.errors import ErrorCode
 from partitions.records import Codec, Record, build_batch
+from partitions.records.unsent import POSTPONED_MAX, Intent, Unsent
 from partitions.tools.admin.connecting import told
 from partitions.tools.admin.queues.journal import (
     ReplayJournal,
@@ -52,7 +53,6 @@ from partitions.tools.admin.queues.journal import (
 )
 from partitions.tools.admin.queues.lookup import ShareQueue
 from partitions.tools.admin.queues.origins import Origins, OutOfReach, Return, Stays, read_page
-from partitions.tools.admin.queues.unsent import POSTPONED_MAX, Intent, Unsent
 from partitions.tools.admin.subjects import final_topic
 from partitions.tools.errors import Denied, Failed, NotFound
 from partitions.tools.words import counted

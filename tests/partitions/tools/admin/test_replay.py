@@ -13,6 +13,14 @@ from partitions.client import CONTROLLER, TopicPartition, configs, records, topi
 from partitions.client.groups.descriptions import list_groups
 from partitions.client.groups.share_consumer import ACCEPT, REJECT, ShareConsumer
 from partitions.records import Codec, Record, build_batch
+from partitions.records.unsent import (
+    Intent,
+    JournalEntry,
+    Unsent,
+    decode_entry,
+    page_name,
+    surviving,
+)
 from partitions.security import Operation
 from partitions.security.authorizer import ResourceKind
 from partitions.testing import SimCluster
@@ -21,14 +29,6 @@ from partitions.testing.reading import visible
 from partitions.tools.admin.queues.journal import ReplayJournal
 from partitions.tools.admin.queues.lookup import DEAD_LETTER_SETTING, ShareQueue, find_queue
 from partitions.tools.admin.queues.replay import Replay
-from partitions.tools.admin.queues.unsent import (
-    Intent,
-    JournalEntry,
-    Unsent,
-    decode_entry,
-    page_name,
-    surviving,
-)
 from partitions.tools.errors import Failed
 from tests.cli.conftest import send_commands_to
 
@@ -250,7 +250,7 @@ def test_a_replay_that_is_killed_at_any_call_sends_each_dead_letter_once(
     if forgets_intent:
         monkeypatch.setattr(Replay, "_resume", nothing)
     monkeypatch.setattr("partitions.tools.admin.queues.replay.BATCH_RECORDS", 2)
-    monkeypatch.setattr("partitions.tools.admin.queues.unsent.ENTRY_BOUNDS_MAX", 4)
+    monkeypatch.setattr("partitions.records.unsent.ENTRY_BOUNDS_MAX", 4)
     shop.reject("orders", Record(value=b"first"))
     wanted = [b"first"] * 2
     for call in count(1):
@@ -274,7 +274,7 @@ def test_scattered_dead_letters_that_stay_hold_up_no_other(shop, monkeypatch):
         for _ in range(9):
             shop.run(shop.client.network.sleep(10))
 
-    monkeypatch.setattr("partitions.tools.admin.queues.unsent.ENTRY_BOUNDS_MAX", 20)
+    monkeypatch.setattr("partitions.records.unsent.ENTRY_BOUNDS_MAX", 20)
     shop.reject("orders", Record(value=b"first"))
     shop.write(DEAD, *[dead_letter(b"orders", b"good"), dead_letter(b"refunds", b"bad")] * 60)
     assert shop.replay()[0] == {"orders": 61}
@@ -287,7 +287,7 @@ def test_scattered_dead_letters_that_stay_hold_up_no_other(shop, monkeypatch):
 
 
 def test_a_journal_with_a_hidden_page_sends_nothing_again(shop, monkeypatch):
-    monkeypatch.setattr("partitions.tools.admin.queues.unsent.ENTRY_BOUNDS_MAX", 4)
+    monkeypatch.setattr("partitions.records.unsent.ENTRY_BOUNDS_MAX", 4)
     shop.reject("orders", Record(value=b"first"))
     shop.write(DEAD, *[dead_letter(b"gone", b"bad"), dead_letter(b"orders", b"good")] * 5)
     shop.replay()
