@@ -142,8 +142,11 @@ class Accidents:
             return [Sign(f"{topic.name} was truncated {text} restores them", is_grave)]
         if await self._has_expired(topic, before):
             return []
-        text = f"{topic.name} was emptied {text} or --all-records restores them"
-        return [Sign(text, is_grave and not self._is_purged(topic), is_trim=True)]
+        text = f"was emptied {text}"
+        if self._is_purged(topic):
+            text = f"was purged of {setback.offsets} consumed offsets after {when}: --time {when}"
+            is_grave = False
+        return [Sign(f"{topic.name} {text} or --all-records restores them", is_grave, is_trim=True)]
 
     async def _has_expired(self, topic: SourceTopic, before: RecoveryPoint) -> bool:
         """Return whether ordinary retention explains why a topic has lost the records that it had

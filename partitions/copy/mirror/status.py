@@ -30,6 +30,7 @@ from partitions.copy.mirror.tombstones import Doubts
 from partitions.copy.mirror.topic_settings import TopicSettings
 from partitions.copy.model import (
     ClusterDescription,
+    CopyFaultKind,
     CopySubject,
     OffsetSpan,
     SourceTopic,
@@ -92,12 +93,13 @@ async def status(
     ]
     found = await offsets.list_offsets(target, dict.fromkeys(topic_partitions, offsets.LATEST))
     ends = {p: None if isinstance(at, ClientError) else at.offset for p, at in found.items()}
-    there, findings = None, list[ComparisonFinding]()
+    there, findings, reported = None, list[ComparisonFinding](), set[str]()
     reasons = {name: copy_state.stopped for name, copy_state in own.items()}
     if source is not None:
         audit = _Audit(source, target, wanted, mirrored)
         there, findings = await audit.run()
         reasons |= audit.reasons
+        reported = {n for n in audit.overtaken if mirrored[n].stopped_by is CopyFaultKind.OVERTAKEN}
     topics = {topic.name: topic for topic in there.topics} if there else {}
     for name in filter(wanted, reasons):
         # The copier may not have added new partitions yet.
@@ -107,7 +109,7 @@ async def status(
     stopped = [
         ComparisonFinding(CopySubject.TOPIC, CopyVerdict.DIFFERENT, f"{n}: {why}")
         for n, why in reasons.items()
-        if why
+        if why and n not in reported
     ]
     for text in await unmatched_patterns(target, source, wanted):
         findings.append(ComparisonFinding(None, CopyVerdict.DIFFERENT, text))
@@ -140,6 +142,8 @@ class _Audit:
     ) -> None:
         self.reasons: dict[str, str | None] = {}
         """Maps a topic's name to the reason why its mirroring has stopped, or to None."""
+        self.overtaken: set[str] = set()
+        """The topics that have a finding about records which were lost before they were copied."""
         self._source = source
         self._target = target
         self._wanted = wanted
@@ -254,6 +258,7 @@ class _Audit:
                 text = f"{topic.name}-{number}: {purge_text(copied.end, span.start)}"
                 yield ComparisonFinding(CopySubject.PARTITION, CopyVerdict.NOTICE, text)
             elif copied.end >= self._journal.first_end(copy.id, number):
+                self.overtaken.add(topic.name)
                 text = overtaken_text(copied.end, span.start)
                 yield ComparisonFinding(
                     CopySubject.PARTITION, CopyVerdict.DIFFERENT, f"{topic.name}-{number}: {text}"

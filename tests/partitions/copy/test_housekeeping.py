@@ -199,6 +199,26 @@ def test_a_purge_is_judged_by_stable_offsets(kind, commits):
     tell(purge_in_a_transaction, kind, commits)
 
 
+async def losses_in_two_partitions(site):
+    await site.topic("t", 2)
+    mirror = site.process().mirror()
+    for is_lost in (False, True):
+        for number in (0, 1):
+            await site.write("t", b"v", partition=number)
+            await site.old.delete_records("t", number, 2 * is_lost)
+        await mirror.cycle()
+    found = await status(site.new, site.old, everything)
+    assert [each.state for each in found.partitions] == ["stopped"] * 2
+    assert found.comparison.differences == [
+        f"t-{n}: the source has deleted offset 1 before they were copied" for n in (0, 1)
+    ]
+    assert len((await status(site.new, None, everything)).comparison.differences) == 1
+
+
+def test_the_status_names_each_loss_once():
+    tell(losses_in_two_partitions)
+
+
 # --- first copies
 
 

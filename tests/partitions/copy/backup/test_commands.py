@@ -137,9 +137,8 @@ async def test_retention_and_purges_are_no_accidents(site):
         await site.sleep(SECOND_US)
     await point(site)
     restore = await site.restore()
-    assert restore.differences == [] and [each[:13] for each in restore.plan.notices] == [
-        "t was emptied"
-    ]
+    (notice,) = restore.plan.notices
+    assert restore.differences == [] and notice.startswith("t was purged of 3 consumed offsets")
 
 
 @simulated
