@@ -139,6 +139,7 @@ class _Query:
         self._database, self._target = database, target
         self._options, self._schemas = options, schemas
         self._tables: list[_Table] = []
+        self._listed: set[str] = set()
         self._warned: set[str] = set()
         self._is_final = self._lacks_errors = False
         self.fetched = 0
@@ -219,6 +220,7 @@ class _Query:
 
     def _topics(self, usage: ColumnUsage) -> list[str]:
         listed = {each.name or "" for each in connecting.run(self._target, Client.metadata).topics}
+        self._listed = listed
         inexact = {name.lower() for name in usage.tables - listed}
         topics = sorted(x for x in listed if x in usage.tables or x.lower() in inexact)
         if duplicates := ", ".join(alike(topics)):
@@ -273,6 +275,11 @@ class _Query:
             if table.failure:
                 return table.failure
         if missing := _NO_TABLE.search(str(error)):
+            if missing[1] in self._listed:
+                return Invalid(
+                    f"the topic {missing[1]} exists, but the query has to name it directly",
+                    f'write from "{missing[1]}", without query() or query_table()',
+                )
             return connecting.run(self._target, why_unlisted, missing[1])
         reason = " ".join(str(error).partition("\n\nLINE ")[0].split())
         advice = _NEEDS_QUOTES if 'near "-"' in reason or "because schema" in reason else ""

@@ -448,3 +448,10 @@ def test_the_manuals_query_reads_decimals_in_connects_envelope(topics):
     topics.put([{"schema": {}, "payload": {"price": each}} for each in texts], name="payments")
     expected = [[Decimal("4.5")], [Decimal("-1.94")], [Decimal(2**63) / 100], [None]]
     assert topics.sql(query)[0] == expected
+
+
+@pytest.mark.parametrize("table", ["query_table('t')", "query('from t')"])
+def test_a_topic_that_only_a_string_names_is_refused_with_the_cure(topics, table):
+    topics.put([{"n": 1}])
+    assert "topic t exists, but the query has to name it" in topics.refusal(f"from {table}")
+    assert topics.sql('select n from "t"')[0] == [[1]]
