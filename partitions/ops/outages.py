@@ -9,7 +9,12 @@ from collections.abc import Callable, Iterable, Iterator
 
 from metadata.cluster.image import MetadataImage
 from partitions.health_causes import HealthCause, HealthWarning, of_partitions
-from partitions.internal_topics import CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE
+from partitions.internal_topics import (
+    CONSUMER_OFFSETS,
+    INTERNAL_TOPICS,
+    SHARE_GROUP_STATE,
+    TRANSACTION_STATE,
+)
 from partitions.replicas.min_insync import Isr, above_majority
 from partitions.replicas.replica import PartitionReplica
 from raftlog.addresses import is_loopback, join
@@ -37,9 +42,13 @@ def of_storage(
     if is_low:
         text = f"broker {node}: its disk is nearly full (log.dirs.free.bytes.min)"
         yield HealthWarning(HealthCause.DISK_FULL, text)
-    if (is_low or is_blocked) and (led := [each for each in replicas if each.is_leader]):
+    led = [each for each in replicas if each.is_leader] if is_low or is_blocked else []
+    if internal := [each for each in led if each.topic in INTERNAL_TOPICS]:
+        text = f"groups and transactions have stopped on broker {node} because of its disk"
+        yield of_partitions(HealthCause.WRITES_REFUSED, text, _topic_partitions(internal))
+    if others := [each for each in led if each.topic not in INTERNAL_TOPICS]:
         text = f"broker {node} refuses writes because of its disk"
-        yield of_partitions(HealthCause.WRITES_REFUSED, text, _topic_partitions(led))
+        yield of_partitions(HealthCause.WRITES_REFUSED, text, _topic_partitions(others))
 
 
 def of_minimums(replicas: Iterable[PartitionReplica], isr: Isr) -> Iterator[HealthWarning]:

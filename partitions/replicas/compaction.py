@@ -15,6 +15,7 @@ import structlog
 
 from metadata.input.text import hint
 from metadata.settings import TopicConfig
+from partitions.internal_topics import INTERNAL_TOPICS
 from partitions.replicas.manager import ReplicaManager
 from partitions.replicas.offline import offline_if_damaged
 from partitions.replicas.replica import PartitionReplica
@@ -256,6 +257,11 @@ class Compactions:
             self._at_work.add(replica.group)
             error.wait(partial(self._has_read, each))
             return
+        # On a nearly full disk, compactions may go down to a quarter of the minimum, because they
+        # free more than they take. The coordinators' must not stop replication (see `full_disk`).
+        floor = settings.free_bytes_min // (4 if self._manager.disk.is_tight else 1)
+        if replica.topic in INTERNAL_TOPICS:
+            floor = max(floor, self._manager.disk.replication_reserve())
         job = CompactionJob(
             directory=replica.log.path,
             sources=sources,
@@ -267,9 +273,7 @@ class Compactions:
             segment_bytes=replica.config.segment_bytes,
             key_map_bytes=settings.key_map_bytes // settings.jobs_max,
             bytes_per_second=settings.bytes_per_second / settings.jobs_max,
-            # On a nearly full disk, compactions may go down to a quarter of the minimum, because
-            # they free more than they take (see `full_disk`).
-            free_bytes_min=settings.free_bytes_min // (4 if self._manager.disk.is_tight else 1),
+            free_bytes_min=floor,
         )
         self._at_work.add(replica.group)
         self._compactor.start(job, partial(self._done, each, job, self._reactor.now_us()))

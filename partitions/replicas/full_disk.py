@@ -5,13 +5,14 @@ writer stops while its share of a minimum (`log.dirs.free.bytes.min`) is still f
 
 - At the minimum, clients stop (also those of the key-value store), as do imports and the copying of
   new replicas.
-- At five eighths, the coordinators of groups and transactions stop, so that they leave replication
-  its share. But replication may have taken the disk there, and groups must go on then too. So the
-  internal topics may grow by another sixteenth, wherever above three eighths the disk stands.
+- At nine sixteenths, the coordinators of groups and transactions stop, so that they never stop
+  replication; nor may the compaction of their topics. If something else has taken the disk to
+  replication's limit, nothing is left to protect, and they go on. This depends on no count of
+  their writes, so a restart grants nothing.
 - At half of it, followers and the creation of replicas stop. Their Raft groups continue with the
   other replicas.
-- At three eighths, followers also refuse internal topics and transaction markers. They always leave
-  what a start needs: one segment of the write-ahead log.
+- At three eighths, all writes to internal topics and transaction markers stop. Below replication's
+  limit, they also leave what a start needs: one segment of the write-ahead log.
 - At a quarter, work stops that frees more than it takes: compactions, short snapshots, and the
   key-value store's snapshots.
 
@@ -74,9 +75,6 @@ _NEW_REPLICAS, _CLIENTS, _NEW_INTERNAL, _FOLLOWERS, _INTERNAL, _UPKEEP = (
 """The multiples of the inode reserve at which each kind of write is refused: the creation of
 replicas, clients' writes, the creation of internal topics, replication, writes to internal topics,
 and last the work that frees space."""
-_ALLOWANCE = 16
-"""Below the coordinators' share, the internal topics may still grow by the minimum divided by
-this."""
 
 
 class DiskSpace(NamedTuple):
@@ -121,9 +119,6 @@ class DiskGuard:
         self._backlog = WriteBacklog()
         self.start_bytes = 0
         """The free space that a start of the broker needs."""
-        self._allowance_used = self._allowance_from = 0
-        """The bytes that internal topics have taken below the coordinators' share, and the free
-        space before they did."""
         self.stops_coordinators = False
         """Whether the last write of a coordinator was refused, on a disk that is still low."""
         self._checks = 0
@@ -178,27 +173,26 @@ class DiskGuard:
             raise KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, self._nearly_full())
 
     def _admits_coordinator(self, size: int) -> bool:
-        has_allowance = (self._allowance_used + size) * _ALLOWANCE <= self._free_bytes_min
-        floor = self._coordinators_floor()
-        if (self._free_bytes > floor and self._allows(size, floor, _INTERNAL)) or (
-            has_allowance and self.takes_internal(size)
-        ):
+        is_at_limit, floor = not self.replication_reserve(), self._free_bytes_min * 9 // 16
+        if self.takes_internal(size) if is_at_limit else self._allows(size, floor, _INTERNAL):
             self.stops_coordinators = False
         elif not self.stops_coordinators:
             self.stops_coordinators = True
             log.error("disk too full for groups and transactions", directory=self._directory)
         return not self.stops_coordinators
 
-    def _coordinators_floor(self) -> int:
-        return self._free_bytes_min * 5 // 8
+    def replication_reserve(self) -> int:
+        """Return the free bytes that replication needs, or 0 if it has reached its limit.
+
+        It stops up to two appends above half of the minimum, and a restart forgets `full`.
+        """
+        limit = self._free_bytes_min * 33 // 64
+        return 0 if self.full or self._free_bytes < limit else limit
 
     def takes_internal(self, size: int) -> bool:
         """Admit `size` bytes of an internal topic or of transaction markers, if they fit."""
         floor = max(self._free_bytes_min * 3 // 8, self.start_bytes)
-        if not self._allows(size, floor + size, _INTERNAL):
-            return False
-        self._allowance_used += size
-        return True
+        return self._allows(size, floor + size, _INTERNAL)
 
     def _nearly_full(self) -> str:
         if not self._inodes.admits_write(_CLIENTS + 1 / _CLEARLY_MORE):
@@ -344,10 +338,6 @@ class DiskGuard:
         if inodes.has_unseen_writes:
             self._after_durable(partial(inodes.are_durable, inodes.writes))
         self._checks += 1
-        # What a compaction frees may be written again.
-        self._allowance_used = max(0, min(self._allowance_used, self._allowance_from - free))
-        if not self._allowance_used:
-            self._allowance_from = min(free, self._coordinators_floor())
         # Both flags clear at a higher level than they are set at, so that they do not flap.
         margin = self._free_bytes_min // _CLEARLY_MORE if self.low else 0
         lacks_inodes = inodes.is_below(_CLIENTS + (1 / _CLEARLY_MORE if self.low else 0))

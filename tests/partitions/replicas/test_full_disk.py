@@ -125,13 +125,31 @@ def commit_until_refused(rig: Rig) -> int:
 
 @pytest.mark.parametrize(
     ("free", "start_bytes", "left"),
-    [(0.99, 0, 9 / 16), (0.5, 0, 7 / 16), (0.4, 0, 3 / 8), (0.52, MINIMUM // 2, 1 / 2)],
+    [(0.99, 0, 9 / 16), (0.54, 0, 0.54), (0.4, 0, 3 / 8), (0.5, 450_000, 0.45)],
 )
 def test_coordinators_take_only_their_part_of_the_reserve(free, start_bytes, left) -> None:
     rig = Rig(int(free * MINIMUM))
     rig.guard.start_bytes = start_bytes
     assert not rig.accepts()
     assert 0 <= commit_until_refused(rig) - left * MINIMUM <= 3000
+
+
+def test_restarts_give_coordinators_nothing_of_what_replication_needs() -> None:
+    left = commit_until_refused(Rig(MINIMUM))
+    restarted = Rig(left)
+    assert commit_until_refused(restarted) == left
+    assert restarted.guard.takes_replicated(10_000)
+
+
+@pytest.mark.parametrize(("append_bytes", "restarts"), [(7000, True), (30_000, False)])
+def test_coordinators_go_on_where_replication_has_stopped(append_bytes, restarts) -> None:
+    rig = Rig(MINIMUM - 1)
+    while rig.guard.takes_replicated(append_bytes):
+        rig.disk.capacity_bytes -= append_bytes
+    assert rig.disk.capacity_bytes > MINIMUM // 2
+    if restarts:
+        rig = Rig(rig.disk.capacity_bytes)
+    assert 0 <= commit_until_refused(rig) - MINIMUM * 3 // 8 <= 3000
 
 
 def test_coordinators_may_write_again_what_a_compaction_has_freed() -> None:

@@ -9,7 +9,7 @@ import pytest
 from cli.servers.console import advice
 from cli.servers.console.health import Health
 from jepsen.simulated.mistakes import until
-from partitions.client import ClientError
+from partitions.client import ClientError, TopicPartition, offsets
 from partitions.ops.outages import of_listeners
 from partitions.testing import SimCluster
 from partitions.testing.network import US
@@ -64,6 +64,21 @@ def test_full_disks_are_an_outage_just_when_writes_fail(
         broker.disk.capacity_bytes = None
     wait(simulated, 5 * US)
     assert health(quorate) == ("ok", "")
+
+
+def test_health_says_that_groups_have_stopped(quorate, simulated):
+    client, position = simulated.client(), {TopicPartition("t", 0): 1}
+    simulated.run(client.create_topic("t", 12, 3))
+    simulated.run(offsets.commit(client, "g", position))
+    for broker in simulated.running():
+        free = int(0.54 * broker.broker.manager.disk_space().minimum)
+        broker.disk.capacity_bytes = broker.disk.root.used_bytes() + free
+    wait(simulated, 3 * US)
+    client.patience_us = 3 * US
+    with pytest.raises(ClientError):
+        simulated.run(offsets.commit(client, "g", position))
+    word, reasons = health(quorate)
+    assert word == "unavailable" and "groups and transactions have stopped on broker" in reasons
 
 
 def test_a_partition_below_its_minimum_is_an_outage(quorate, simulated):
