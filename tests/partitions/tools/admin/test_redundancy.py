@@ -6,13 +6,14 @@ import json
 from collections import Counter
 from functools import partial
 from random import Random
+from types import SimpleNamespace
 
 import pytest
 
 from cli.exits import ExitCode
 from jepsen.simulated.mistakes import until
 from partitions.broker.operations import sources_of
-from partitions.ops import collector, endpoints, http, stopping
+from partitions.ops import cluster_metrics, endpoints, http, stopping
 from partitions.ops.health import CertificateExpiry
 from partitions.ops.requests import RequestCounters
 from partitions.replicas import broken_links, redundancy
@@ -230,8 +231,8 @@ def counted(cluster: SimCluster) -> dict[str, int]:
     """The sums of the metric of warnings that are not 0."""
     sums = Counter()
     for broker in cluster.running():
-        (rows,) = collector._warnings(sources_of(broker.broker, RequestCounters(), list))
-        sums.update({cause: count for (cause,), count in rows[1]()})
+        seen = SimpleNamespace(sources=sources_of(broker.broker, RequestCounters(), list))
+        sums.update({cause: count for (cause,), count in cluster_metrics._warnings(seen)})
     return dict(+sums)
 
 
