@@ -31,7 +31,7 @@ from partitions.copy.model import (
     offsets_text,
 )
 from partitions.records.dead_letters import REPLAY_GROUP
-from partitions.records.unsent import decode_entry
+from partitions.records.unsent import JournalEntry, Unsent, decode_entry
 
 
 class CopyVerdict(StrEnum):
@@ -89,15 +89,18 @@ class CopyComparison(NamedTuple):
         return found
 
 
-def is_purge(topic: str, groups: Mapping[str, CopiedOffset | GroupPosition], start: int) -> bool:
-    """Return whether deleting a partition's records before `start` was a *purge*: all its `groups`
-    (at least one) had read that far, or a replay had sent these dead letters back."""
-    if (replay := groups.get(REPLAY_GROUP + topic)) and replay.offset >= start:
-        # A replay's offset passes dead letters that it could not send. Its metadata lists those.
-        entry = decode_entry(replay.metadata or "")
-        if not replay.metadata or (entry and entry.bounds[0] >= start):
+def is_purge(topic: str, groups: Mapping[str, CopiedOffset | GroupPosition], gap: range) -> bool:
+    """Return whether deleting a partition's offsets `gap` was a *purge*: all its `groups` (at least
+    one) had read that far, or a replay had sent these dead letters back."""
+    offsets = {name: each.offset for name, each in groups.items()}
+    if (replay := groups.get(REPLAY_GROUP + topic)) and replay.offset >= gap.stop:
+        # A replay's offset passes dead letters that it has not sent. Its metadata lists those.
+        entry = decode_entry(replay.metadata or "") or JournalEntry([replay.offset])
+        if Unsent(0, entry.bounds[-1], [entry]).first_from(gap.start) >= gap.stop:
             return True
-    return bool(groups) and min(each.offset for each in groups.values()) >= start
+        if not entry.previous_page:
+            del offsets[REPLAY_GROUP + topic]
+    return bool(offsets) and min(offsets.values()) >= gap.stop
 
 
 def purge_text(start: int, end: int) -> str:

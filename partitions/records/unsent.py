@@ -117,6 +117,9 @@ class Unsent:
         """Progress in sending dead letters back is stored as a chain of texts, of which only the
         newest changes. This lists the alternating starts and ends of the unsent offset ranges for
         that newest text. It leaves out the progress that the older texts already record."""
+        before = self.bounds[: bisect_left(self.bounds, first)]
+        self.sent_from = first if len(before) % 2 else max(before, default=0)
+        """Where the replayed offsets that end at `first` begin. Earlier ones were not sent."""
         self.remove(0, first)
 
     def __contains__(self, offset: int) -> bool:

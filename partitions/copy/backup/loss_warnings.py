@@ -171,7 +171,7 @@ class Accidents:
                 if each.topic_id == topic.id:
                     offsets.setdefault(each.partition, {})[group.name] = each
         return all(
-            is_purge(topic.name, offsets.get(number, {}), span.start)
+            is_purge(topic.name, offsets.get(number, {}), range(span.start - 1, span.start))
             for number, span in enumerate(topic.partitions)
             if span and span.start
         )

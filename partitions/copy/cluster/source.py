@@ -191,7 +191,7 @@ class ClusterSource:
                 for (name, _), own in groups.positions.items()
                 if partition in own
             }
-            if is_purge(partition.topic, readers, end) and not groups.denied:
+            if is_purge(partition.topic, readers, range(start, end)) and not groups.denied:
                 found[topic_partition] = CopyFaultCause(
                     CopyFaultKind.PURGED, start, end, purge_text(start, end)
                 )

@@ -246,7 +246,9 @@ class MirrorTarget(ClusterTarget):
         for topic_partition, span in spans.items():
             if span is None or isinstance(end := ends[topic_partition], ClientError):
                 return
-            if end.offset < span.start and not is_purged(source, topic, topic_partition.partition):
+            if end.offset < span.start and not is_purged(
+                source, topic, topic_partition.partition, end.offset
+            ):
                 return
         change = {imports.SOURCE: copy_states.encode(self.copy_state(source, topic))}
         await configs.alter(self._client, ConfigOwnerType.TOPIC, {topic.name: change})

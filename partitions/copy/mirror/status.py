@@ -254,7 +254,7 @@ class _Audit:
         ):
             if not (span and copied and 0 < copied.end < span.start):
                 continue
-            if is_purged(there, topic, number):
+            if is_purged(there, topic, number, copied.end):
                 text = f"{topic.name}-{number}: {purge_text(copied.end, span.start)}"
                 yield ComparisonFinding(CopySubject.PARTITION, CopyVerdict.NOTICE, text)
             elif copied.end >= self._journal.first_end(copy.id, number):
@@ -286,15 +286,15 @@ class _Audit:
         return [ComparisonFinding(CopySubject.USER, CopyVerdict.NOTICE, text) for text in texts]
 
 
-def is_purged(source: ClusterDescription, topic: SourceTopic, partition: int) -> bool:
-    """Return whether the records before the source partition's log start offset were purged. It is
+def is_purged(source: ClusterDescription, topic: SourceTopic, partition: int, copied: int) -> bool:
+    """Return whether the records from `copied` to the source's log start offset were purged. It is
     False if groups may be hidden from this user."""
     span = topic.partitions[partition]
     if span is None or source.denied or HIDDEN_GROUPS in source.omitted:
         return False
     committed = [(group.name, each) for group in source.groups for each in group.offsets]
     own = {name: e for name, e in committed if (e.topic_id, e.partition) == (topic.id, partition)}
-    return is_purge(topic.name, own, span.start)
+    return is_purge(topic.name, own, range(copied, span.start))
 
 
 def _with_topics(source: ClusterDescription, topics: list[SourceTopic]) -> ClusterDescription:

@@ -160,7 +160,7 @@ def test_a_replay_is_no_loss_but_a_trim_of_later_dead_letters_is(kind, lags, sta
     outcome = site.run(Replay(site.old, ShareQueue("t", "t", "q", "dlq.t")).run())
     assert (outcome.destinations, outcome.stayed) == ({"t": 1 + stays}, stays)
     source = site.run(describing.describe_cluster(site.old, "dlq.t".__eq__, with_users=False))
-    assert is_purged(source, source.topics[0], 0)
+    assert is_purged(source, source.topics[0], 0, 0)
     if not stays:
         done = site.run(copy.cycle())
         assert done.faults == [] and "dlq.t-0: the source has purged offset 0" in done.notices[0]
@@ -181,3 +181,24 @@ def test_a_replay_is_no_loss_but_a_trim_of_later_dead_letters_is(kind, lags, sta
 )
 def test_done_messages_are_never_counted_too_low(lag, watermark, done):
     assert _done(progress.GroupPosition(10, lag=lag), OffsetSpan(0, 20), watermark) == done
+
+
+@pytest.mark.parametrize("kind", ["backup", "mirror"])
+@pytest.mark.parametrize("is_copied", [False, True])
+def test_a_replay_covers_no_dead_letter_that_was_deleted_before_it(kind, is_copied):
+    site, origin = Site(), (("__dlq.errors.topic", b"t"), ("__dlq.errors.partition", b"0"))
+    letter = Record(value=b"job", headers=origin)
+    site.run(work(site, (0, 1, 2, 3)))
+    site.run(site.topic("dlq.t"))
+    site.run(configs.alter(site.old, configs.ConfigOwnerType.GROUP, {"q": {DEAD_LETTERS: "dlq.t"}}))
+    copy = getattr(site.process(), kind)()
+    site.run(site.write("dlq.t", letter, *[letter] * is_copied))
+    site.run(copy.cycle())
+    site.run(site.write("dlq.t", letter, *[letter] * (not is_copied)))
+    site.run(site.old.delete_records("dlq.t", 0, 2))
+    for _ in range(2):
+        outcome = site.run(Replay(site.old, ShareQueue("t", "t", "q", "dlq.t")).run())
+        assert outcome.destinations == {"t": 1}
+        site.run(site.write("dlq.t", letter))
+    faults = site.run(copy.cycle()).faults
+    assert [each.kind for each in faults] == ([] if is_copied else ["overtaken"])

@@ -163,16 +163,15 @@ class ReplayJournal:
             await self._commit(partition, unsent.end, text, page_name(text))
         await self._commit(partition, unsent.reach, newest)
         for page in sorted(former_pages.difference(unsent.pages)):
-            await self.clear(partition, page)
+            await self._commit(partition, -1, "", page)  # Its group can then expire.
 
-    async def clear(self, partition: TopicPartition, page: str = "", offset: int = -1) -> None:
-        """Erase the stored record of which dead letters of `partition` were sent back, by
-        committing `offset` with empty metadata. With `page`, erase only the separately stored part
-        of that name.
+    async def finish(self, partition: TopicPartition, sent: range) -> None:
+        """Keep only which of the deleted dead letters were `sent`, for backups and mirrors.
 
-        Brokers let a consumer group expire once all its offsets are erased in this way.
+        They count a deletion of these offsets as a purge, and of earlier ones as a loss.
         """
-        await self._commit(partition, offset, "", page)
+        text = JournalEntry([0, sent.start, sent.stop]).encode() if sent and sent.start else ""
+        await self._commit(partition, sent.stop if sent else -1, text or "")
 
     async def _commit(
         self, partition: TopicPartition, offset: int, text: str, page: str = ""

@@ -8,8 +8,8 @@ and only then reads the journal. It takes three steps for each partition of the 
 2. `_go_through` sends the remaining dead letters, one batch at a time. Before each batch it commits
    an *intent* to the journal: the batch's dead letters, producer id and sequence number. The same
    commit records that the batches before it were sent.
-3. `_trim` commits the final state, deletes the dead letters before the first unsent one, and clears
-   the journal's entry if it has nothing left to remember.
+3. `_trim` commits the final state, deletes the dead letters before the first unsent one, and
+   reduces the journal's entry to the range that was replayed.
 
 After a crash, the next replay produces the intent's batch again, with the same producer id and
 sequence number. The destination drops it as a duplicate if it still remembers that producer's
@@ -442,9 +442,8 @@ class Replay:
                 )
             self.outcome.not_deleted = told(result)
         elif self._journal and len(unsent.bounds) == 1 and not unsent.postponed:
-            # No sent dead letter is still stored and no batch is in doubt: the entry is not needed.
-            # Its offset is: it shows backups and mirrors that the deleted records were read.
-            await self._journal.clear(source, offset=unsent.bounds[0])
+            # No sent dead letter is still stored, and no batch is in doubt.
+            await self._journal.finish(source, range(unsent.sent_from, unsent.bounds[0]))
 
 
 def _leading(batch: list[Return], unsent: Unsent) -> list[Return]:
