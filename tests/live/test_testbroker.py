@@ -202,6 +202,22 @@ def test_a_rebalance_outlasts_its_wait_and_leaves_no_member(monkeypatch, protoco
             assert [member.id for member in members()] == [consumer.memberid()]
 
 
+@pytest.mark.guard
+def test_a_cooperative_rebalance_leaves_no_member() -> None:
+    assigned = []
+    with kafka_broker() as kafka, ThreadPoolExecutor(1) as thread:
+        admin = AdminClient(kafka.client_settings() | {"log_level": 0})
+        admin.create_topics([NewTopic("orders", 1)])["orders"].result(PATIENCE_S)
+        settings = {"partition.assignment.strategy": "cooperative-sticky", "group.id": "billing"}
+        with Consumer(kafka.client_settings() | settings) as consumer:
+            consumer.subscribe(["orders"], on_assign=lambda _, given: assigned.extend(given))
+            wait_for(lambda: consumer.poll(0.1) or assigned, PATIENCE_S, "an assignment")
+            rebalance = thread.submit(kafka.rebalance, "billing")
+            wait_for(lambda: consumer.poll(0.1) or rebalance.done(), PATIENCE_S, "the rebalance")
+            rebalance.result()
+            assert [member.id for member in kafka._admin.members()] == [consumer.memberid()]
+
+
 WITH_A_FILE = """
 import pytest
 
