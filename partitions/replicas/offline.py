@@ -74,6 +74,12 @@ def report(replica: OfflineReplica, data_directory: str) -> None:
     )
 
 
+def report_kept(topic: str, partition: int, reason: str) -> None:
+    """Log damage in records that are deleted already, which takes no replica offline."""
+    text = "deleted records are damaged; their files stay until more records are deleted"
+    log.warning(text, topic=topic, partition=partition, reason=reason)
+
+
 def storage_error(topic: str, partition: int) -> KafkaError:
     """Return the error for a client's request to a replica that is offline on this broker."""
     return KafkaError(

@@ -50,7 +50,7 @@ from partitions.replicas.interface import (
     TrimOutcome,
 )
 from partitions.replicas.min_insync import InsyncGate, above_majority, has_one_voter
-from partitions.replicas.offline import offline_if_damaged, storage_error
+from partitions.replicas.offline import offline_if_damaged, report_kept, storage_error
 from partitions.replicas.traffic import ReplicaTraffic
 from partitions.replicas.watchers import ReplicaWatchers
 from partitions.storage import AbortedTransaction, Duplicate, PartitionLog, TransactionEnd
@@ -76,14 +76,11 @@ from raftlog.core import ProgressState
 from raftlog.engine import Group, Outcome
 from raftlog.engine.group import SnapshotSink
 from raftlog.errors import Compacted, CorruptLog, GroupOffline, NotLeader, Overloaded, WouldBlock
-from raftlog.logs import get_logger
 from raftlog.ready import SoftState
 from raftlog.seams import Reactor
 from raftlog.types import Buffer, Entry, EntryKind, Role, SnapshotMeta
 
 OnAppend = Callable[[AppendOutcome], None]
-_log = get_logger()
-
 _PAUSED_AGAIN_US = 100_000
 _PRODUCER_EPOCH_MAX = 2**15 - 1
 
@@ -831,12 +828,7 @@ class PartitionReplica:
             self._reactor.call_at(self._reactor.now_us() + _PAUSED_AGAIN_US, again)
             return
         if error is not None:
-            _log.warning(
-                "deleted records are damaged; their files stay until more records are deleted",
-                topic=self.topic,
-                partition=self.partition,
-                reason=str(error),
-            )
+            report_kept(self.topic, self.partition, str(error))
         with offline_if_damaged(group):
             before = self.log.snapshot()
             self.log.trim_checked(check, group.node.commit)
