@@ -13,6 +13,7 @@ from tests.releases import INTERFACES, json_tours
 
 WITHOUT_RECORD = {
     "container rack": "It asks Kubernetes.",
+    "jepsen brokers": "It is hidden, and only the pytest fixture reads its errors as JSON.",
     "jepsen test-all": "It runs every workload on a live cluster, for minutes.",
     "topic resume": "It prints fields only for a partition whose uploads are stopped.",
 }

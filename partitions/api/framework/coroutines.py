@@ -8,14 +8,15 @@ event loop, so no other request runs between the end of a wait and the next `awa
 from __future__ import annotations
 
 from collections.abc import Coroutine
-from typing import Any
 
-from partitions.api.framework.context import RequestContext, guarded
+from partitions.api.framework.context import R, RequestContext, guarded
 from partitions.api.framework.gather import Gather
 from raftlog import tasks
 
 
-def run_part(context: RequestContext, gather: Gather[Any], work: Coroutine[Any, Any, None]) -> None:
+def run_part(
+    context: RequestContext, gather: Gather[R], work: Coroutine[object, None, None]
+) -> None:
     """Start `work`, which fills in a part of the response, and make `gather` wait for it.
 
     Any exception, even a KafkaError, is treated as in a `guarded` callback. `work` goes on after a
