@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import shutil
 import signal
+from contextlib import suppress
 from functools import partial
 from typing import Any
 
@@ -34,7 +35,9 @@ def store(request, tmp_path, monkeypatch):
     folder.mkdir()
 
     def files() -> dict[str, bytes]:
-        return {str(p.relative_to(folder)): p.read_bytes() for p in folder.glob("*/*/*/*")}
+        while True:
+            with suppress(FileNotFoundError):  # Brokers may be deleting objects.
+                return {str(p.relative_to(folder)): p.read_bytes() for p in folder.glob("*/*/*/*")}
 
     with s3_server.serving() as server:
         settings = server.settings() | {"remote.log.manager.task.interval.ms": "250"}
