@@ -77,12 +77,17 @@ class LateFile:
 
     def pwrite(self, buffers: Sequence[Buffer], offset: int) -> None:
         ends = self._late.ends.get(self._path)
-        if ends is not None and offset > ends[0]:
+        if ends is None or offset > ends[0]:
             self._cut()
-            ends = None
+            self._file.pwrite(buffers, offset)
+            return
+        (apparent, real), end = ends, offset + sum(map(len, buffers))
+        if end == real:
+            # If the last process ended with a failed sync, the size may not be on the disk, and a
+            # sync saves it only if it has changed since. Cutting one byte seldom frees a block.
+            self._file.truncate(real - 1)
         self._file.pwrite(buffers, offset)
-        if ends is not None:
-            self._note(max(ends[0], offset + sum(map(len, buffers))), ends[1])
+        self._note(max(apparent, end), real)
 
     def pread(self, length: int, offset: int) -> bytes:
         ends = self._late.ends.get(self._path)

@@ -49,8 +49,29 @@ def test_nothing_shows_that_a_truncation_is_postponed(seed):
     assert content(disk, "d/a") == b""
 
 
-def test_a_file_that_is_written_again_up_to_its_end_is_never_cut(tmp_path, monkeypatch):
-    monkeypatch.delattr(OsFile, "truncate")
+@pytest.mark.parametrize("seed", range(10))
+def test_a_file_that_is_written_again_after_a_failed_sync_is_durable_once_synced(seed):
+    disk = VirtualDisk(Random(seed))
+    file = disk.open("a", create=True)
+    disk.sync_directory("")
+    file.pwrite([b"before"], 0)
+    disk.fail_sync()
+    with pytest.raises(OSError, match="injected"):
+        file.sync()
+    disk.kill()
+    fs = PartitionFileSystem(disk)
+    with fs.truncating_late():
+        file = fs.open("a")
+        file.truncate(0)
+        file.pwrite([b"behind"], 0)
+    file.sync()
+    disk.crash()
+    assert content(disk, "a") == b"behind"
+
+
+def test_a_file_that_is_written_again_up_to_its_end_keeps_its_blocks(tmp_path, monkeypatch):
+    sizes, truncate = [], OsFile.truncate
+    monkeypatch.setattr(OsFile, "truncate", lambda f, size: truncate(f, size) or sizes.append(size))
     (tmp_path / "a").write_bytes(b"before")
     fs = PartitionFileSystem(OsFileSystem(tmp_path))
     with fs.truncating_late():
@@ -59,3 +80,4 @@ def test_a_file_that_is_written_again_up_to_its_end_is_never_cut(tmp_path, monke
         file.pwrite([b"hind"], 2)
         file.close()
     assert (tmp_path / "a").read_bytes() == b"behind"
+    assert sizes == [len(b"before") - 1]
