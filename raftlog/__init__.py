@@ -37,7 +37,8 @@ The modules, by purpose:
 - Which unexpected exceptions end a request, and which the process: `boundary`, `only_reads`.
 - Waiting and scheduling: `tasks`, `backoff`, `deadlines`, `timeouts`, `time_slices`.
 - Logging and measuring: `logs`, `log_writer`, `histogram`.
-- Helpers: `addresses`, `free_ports`, `volumes`, `thresholds`, `lazy_exports`, `former_names`.
+- Helpers: `addresses`, `buffers`, `free_ports`, `volumes`, `thresholds`, `lazy_exports`,
+  `former_names`.
 
 The core and the engine import none of trio, time, random, os and socket. A message never claims
 more than what is durable, a failed disk write ends the process, and every length is bounded.

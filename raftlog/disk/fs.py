@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Any
 
 from raftlog import system
+from raftlog.buffers import drop_bytes
 from raftlog.disk.access import explain
 from raftlog.errors import DiskFailed
 from raftlog.only_reads import only_reads
@@ -90,14 +91,11 @@ class OsFile:
         self.pwrite(buffers, offset)
 
     def _write_slice(self, buffers: Sequence[Buffer], offset: int) -> int:
-        rest = [memoryview(buffer) for buffer in buffers if len(buffer)]
+        rest = [buffer for buffer in buffers if len(buffer)]
         while rest:
             written = write_at(self._fd, rest, offset)
             offset += written
-            while rest and written >= len(rest[0]):
-                written -= len(rest.pop(0))
-            if written:
-                rest[0] = rest[0][written:]
+            drop_bytes(rest, written)
         return offset
 
     @only_reads

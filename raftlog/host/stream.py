@@ -25,6 +25,7 @@ import trio
 from trio.lowlevel import wait_readable, wait_writable
 
 from raftlog import system
+from raftlog.buffers import drop_bytes, first_bytes
 from raftlog.host import poller
 from raftlog.host.reactor import Wake
 from raftlog.host.tls_socket import TlsSocket
@@ -114,15 +115,6 @@ def _capacity_for(needed: int, have: int) -> int:
     return max(have + 1, min(needed, max(_Pool.STEP_BYTES, GROWTH * have)))
 
 
-def _first(buffers: list[Buffer], size: int) -> list[Buffer]:
-    """Return the first `size` bytes of `buffers`, without copying them."""
-    for count, buffer in enumerate(buffers):
-        if size <= len(buffer):
-            return [*buffers[:count], memoryview(buffer)[:size]]
-        size -= len(buffer)
-    return buffers
-
-
 class Stream:
     """A framed connection that owns its socket. `run` serves it until the connection closes."""
 
@@ -197,7 +189,7 @@ class Stream:
             batch = out if len(out) <= VECTORS_MAX else list(islice(out, VECTORS_MAX))
             size = sum(map(len, batch))
             if size > 2 * SEND_BYTES:
-                batch = _first(batch, SEND_BYTES)
+                batch = first_bytes(batch, SEND_BYTES)
             try:
                 sent = self._sock.sendmsg(batch)
             except BlockingIOError:
@@ -209,21 +201,9 @@ class Stream:
             if sent == size and batch is out:
                 out.clear()
             else:
-                self._drop(sent)
+                drop_bytes(out, sent)
             if self._on_sent is not None:
                 self._on_sent(sent)
-
-    def _drop(self, sent: int) -> None:
-        """Remove the first `sent` bytes from the output that is queued for the socket, because the
-        kernel has accepted them."""
-        out = self._out
-        for position, buffer in enumerate(out):
-            if sent < len(buffer):
-                out[position] = memoryview(buffer)[sent:]
-                del out[:position]
-                return
-            sent -= len(buffer)
-        out.clear()
 
     async def _drain(self) -> None:
         while True:
@@ -285,12 +265,21 @@ class Stream:
                 await self._until_resumed()
 
     def _take(self, polling: poller.Poller, consume: Consume) -> bool:
-        """Read once from the readable socket, and pass the complete frames to `consume`.
+        """Read from the readable socket, and pass the complete frames to `consume`.
 
         This is the fast path, which runs as a callback. It returns False to wake the stream's trio
         task instead: at the end of the stream, after a pause, or when the input needs more than
-        another plain read, as with TLS.
+        another plain read.
         """
+        while self._take_once(polling, consume):
+            if self._tls is None or not self._tls.buffered:
+                return True
+            # The socket does not report what waits in the TLS session, so it is read now.
+            if polling.shared_bytes >= poller.SHARED_BYTES:
+                break
+        return False
+
+    def _take_once(self, polling: poller.Poller, consume: Consume) -> bool:
         rest = self._rest
         if rest is None:
             into = self._received[polling.shared_bytes :]  # the pass may still use the bytes before
@@ -315,7 +304,7 @@ class Stream:
         consumed, needed = consume(into[:count])
         if consumed < count:
             return self._keep(into[consumed:count], needed)
-        return not self._repeats and (self._tls is None or not self._tls.buffered)
+        return not self._repeats
 
     def _keep(self, rest: memoryview, needed: int) -> bool:
         """Save received bytes that are not consumed yet in a buffer of this stream. Return True if
@@ -324,7 +313,7 @@ class Stream:
         held = memoryview(bytearray(rest)) if self.paused else self._copy(rest, needed)
         self._rest = held, len(rest), needed
         self.kept_bytes = len(rest)
-        return len(rest) < needed and not self._repeats and self._tls is None
+        return len(rest) < needed and not self._repeats
 
     def _complete(
         self, polling: poller.Poller, consume: Consume, held: memoryview, have: int, needed: int

@@ -118,29 +118,25 @@ class TlsSession:
     def decrypt(self, data: memoryview, into: memoryview) -> int:
         """Decrypt `data` into `into`, and return the plaintext's size: 0 if no record is
         complete."""
-        at = 0
-        for start in range(0, len(data) or 1, _CHUNK_BYTES):
-            self._incoming.write(data[start : start + _CHUNK_BYTES])
-            at += self._read(into[at:])
+        incoming, at, fed = self._incoming, 0, 0
+        read: Any = self._tls.read  # with a buffer it returns a count, which its stub does not say
+        while at < len(into):
+            # Top the buffer up to a whole record. A part of one would raise an exception, which is
+            # slow, and more would make the buffer grow for good.
+            fed += incoming.write(data[fed : fed + max(0, _CHUNK_BYTES - incoming.pending)])
+            try:
+                count: int = read(len(into) - at, into[at:])
+                self.ended = not count
+                at += count
+            except ssl.SSLWantReadError:
+                pass
+            if self.ended or (fed == len(data) and not incoming.pending):
+                break
+        incoming.write(data[fed:])
         if self._outgoing.pending > CONTROL_BYTES_MAX:
             raise ssl.SSLError(
                 "the other side of the TLS connection sent too many control messages"
             )
-        return at
-
-    def _read(self, into: memoryview) -> int:
-        incoming, read, at = self._incoming, self._tls.read, 0
-        try:
-            while at < len(into):
-                count: int = read(len(into) - at, into[at:])  # type: ignore[assignment]
-                if not count:
-                    self.ended = True
-                    break
-                at += count
-                if not incoming.pending:  # saves an exception for each read
-                    break
-        except ssl.SSLWantReadError:
-            pass
         return at
 
     def encrypt(self, buffers: Iterable[Buffer]) -> tuple[int, list[bytes]]:

@@ -17,6 +17,7 @@ from typing import Any, Final, NoReturn
 import trio
 from trio.lowlevel import wait_readable
 
+from raftlog.buffers import drop_bytes
 from raftlog.errors import PeerFault
 from raftlog.host.forks import keep_from_children
 from raftlog.host.tls_session import RECORD_BYTES, RECORD_OVERHEAD_BYTES, TlsSession
@@ -130,11 +131,9 @@ class TlsSocket(socket.socket):
         if not self._unsent:
             self._unsent_plain, records = self.session.encrypt(buffers)
             self._unsent = list(records)
-        sent = super().sendmsg(self._unsent)
-        if sent < sum(map(len, self._unsent)):
-            self._unsent = [memoryview(b"".join(self._unsent))[sent:]]
+        drop_bytes(self._unsent, super().sendmsg(self._unsent))
+        if self._unsent:
             raise BlockingIOError
-        self._unsent = []
         return self._unsent_plain
 
     def sendall(self, data: Any, flags: int = 0) -> None:

@@ -6,16 +6,19 @@ import socket
 import ssl
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, closing, suppress
+from random import Random
+from unittest.mock import Mock
 
 import pytest
 import trio
+import trio.testing
 import trustme
 from hypothesis import given
 from hypothesis import strategies as st
 
 from raftlog.errors import PeerFault
 from raftlog.host.stream import RECEIVE_BYTES, Stream
-from raftlog.host.tls_session import HANDSHAKE_BYTES_MAX, NotTls, TlsSession
+from raftlog.host.tls_session import HANDSHAKE_BYTES_MAX, RECORD_BYTES, NotTls, TlsSession
 from raftlog.host.tls_socket import HANDSHAKE_S, TlsSocket
 from tests.raftlog.host.test_stream import Frames, frame, until
 
@@ -73,6 +76,25 @@ async def test_frames_of_all_sizes_arrive() -> None:
             nursery.start_soon(frames.stream.run, frames.consume)
             nursery.start_soon(send_all, theirs, b"".join(map(frame, payloads)))
             await until(lambda: frames.has(len(payloads)))
+    assert frames.got == payloads
+
+
+async def test_frames_that_arrive_in_parts_never_wake_the_streams_task(monkeypatch) -> None:
+    monkeypatch.delattr(Stream, "_read_rest")
+    payloads = [bytes([number]) * 40_000 for number in range(3)]
+    data = b"".join(map(frame, payloads))
+    async with connected() as (mine, theirs):
+        frames = Frames()
+        frames.stream = Stream(mine, max_pending_bytes=1 << 20)
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(frames.stream.run, frames.consume)
+            for start in range(
+                0, len(data), 25_000
+            ):  # some records end one frame and begin another
+                theirs.sendall(data[start : start + 25_000])
+                await trio.testing.wait_all_tasks_blocked()
+            await until(lambda: frames.has(len(payloads)))
+            nursery.cancel_scope.cancel()
     assert frames.got == payloads
 
 
@@ -166,6 +188,39 @@ def exchange(client: TlsSession, server: TlsSession) -> bytes:
         done[1] = server.shake_hands(to_server)
         to_client = server.take_output()
     return to_client
+
+
+def established() -> tuple[TlsSession, TlsSession]:
+    client = TlsSession(client_context(), server=False)
+    server = TlsSession(server_context(), server=True)
+    exchange(client, server)
+    return client, server
+
+
+SIZES = st.sampled_from([1, 7, 500, RECORD_BYTES - 1, RECORD_BYTES, RECORD_BYTES + 22, 70_000])
+
+
+@given(st.lists(SIZES, min_size=1, max_size=6), SIZES.filter(lambda it: it > 7), SIZES)
+def test_plaintext_arrives_whole_however_it_is_written_received_and_read(
+    writes: list[int], received: int, read: int
+) -> None:
+    client, server = established()
+    plain = [Random(size).randbytes(size) for size in writes]
+    sent = memoryview(b"".join(record for each in plain for record in client.encrypt([each])[1]))
+    got, into = bytearray(), memoryview(bytearray(max(read, 100)))
+    for start in range(0, len(sent), received):
+        got += into[: server.decrypt(sent[start : start + received], into)]
+        while server.buffered:
+            got += into[: server.decrypt(sent[:0], into)]
+    assert got == b"".join(plain)
+
+
+def test_a_record_is_decrypted_by_one_call() -> None:
+    client, server = established()
+    taken, records = client.encrypt([bytes(10 * RECORD_BYTES)])
+    server._tls = Mock(wraps=server._tls)
+    assert server.decrypt(memoryview(b"".join(records)), memoryview(bytearray(1 << 20))) == taken
+    assert server._tls.read.call_count == len(records) == 10
 
 
 def test_a_handshake_has_a_largest_size() -> None:
