@@ -16,7 +16,7 @@ from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from typing import Any
 
-from confluent_kafka import Consumer, KafkaError, Message, Producer
+from confluent_kafka import Consumer, KafkaError, Message, Producer, TopicPartition
 
 from cli.bench.plan import MeasurementLength
 from cli.bench.producing import PATIENCE_S, SETTINGS, Deliveries, greet, saturate
@@ -26,6 +26,14 @@ TUNABLE = {
     "idempotent": "enable.idempotence",
     "batch_messages": "batch.num.messages",
 }
+REREADING = {
+    "group.id": "unused",
+    "enable.auto.commit": False,
+    "fetch.wait.max.ms": 5,
+    "fetch.queue.backoff.ms": 1,
+}
+"""With the default waits, a consumer would idle at the topic's end, and when its queue is full."""
+POLL_RECORDS = 500
 
 
 def percentiles(seconds: list[float]) -> dict[str, float]:
@@ -67,6 +75,30 @@ def produce(options: dict[str, Any]) -> dict[str, Any]:
         "client_cores": made.client_cores,
         "error": done.last_error,
     }
+
+
+def consume(options: dict[str, Any]) -> dict[str, Any]:
+    """Read a topic of so many `records` again and again. The first time does not count."""
+    connection = {"bootstrap.servers": options["bootstrap"], **options.get("librdkafka", {})}
+    consumer = Consumer({**REREADING, **connection})
+    starts = [TopicPartition(options["topic"], n, 0) for n in range(options["partitions"])]
+
+    def read() -> None:
+        consumer.assign(starts)
+        left = options["records"]
+        while left:
+            messages = consumer.consume(min(left, POLL_RECORDS), PATIENCE_S)
+            assert messages, f"no record for {PATIENCE_S:g} s"
+            left -= len(messages)
+        ends = [each.offset for each in consumer.position(starts)]
+        assert sum(ends) == options["records"], f"some messages were errors; offsets: {ends}"
+
+    read()
+    begin, times = time.perf_counter(), 0
+    while not times or time.perf_counter() < begin + options["seconds"]:
+        read()
+        times += 1
+    return {"per_second": times * options["records"] / (time.perf_counter() - begin)}
 
 
 def latency(options: dict[str, Any]) -> dict[str, Any]:
@@ -229,6 +261,7 @@ def main() -> None:
     options = json.loads(sys.argv[1])
     modes = {
         "produce": produce,
+        "consume": consume,
         "latency": latency,
         "rounds": rounds,
         "requests": requests,

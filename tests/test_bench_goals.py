@@ -6,6 +6,7 @@ import json
 import subprocess
 import sys
 from contextlib import closing, nullcontext
+from functools import partial
 
 import pytest
 
@@ -59,6 +60,25 @@ def test_the_kafka_that_syncs_is_the_same_one_and_is_warmed_with_its_own_load(
         run.measure("only")
     assert starts == [KAFKA]
     assert turns == [KAFKA] * 3 + [SYNCING_KAFKA] * 3 + [KAFKA] * 2 + [SYNCING_KAFKA] * 2
+
+
+def test_a_row_with_other_settings_restarts_our_side_and_keeps_the_warm_kafka(
+    monkeypatch, tmp_path
+):
+    starts = []
+
+    def start(kind, side, directory):
+        starts.append((kind, side))
+        return nullcontext(System(directory))
+
+    usual = Row(partial(start, "usual"), KAFKA, lambda turn: {}, None, ())
+    monkeypatch.setitem(ROWS, "usual", usual)
+    monkeypatch.setitem(ROWS, "other", usual._replace(start_ours=partial(start, "other")))
+    options = Options(["plain"], peers=True, rounds=1, round_s=1, warm_up_s=0)
+    with closing(Run(["usual", "other"], options, tmp_path)) as run:
+        run.measure("usual")
+        run.measure("other")
+    assert starts == [("usual", "plain"), ("usual", KAFKA), ("other", "plain")]
 
 
 def test_the_release_can_be_measured_without_the_kafka_that_syncs(monkeypatch, tmp_path):

@@ -6,19 +6,21 @@ The client's ceiling is its rate against librdkafka's mock brokers, which run in
 from __future__ import annotations
 
 import os
+import sys
 import time
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager
 from functools import partial
 from itertools import count
 from pathlib import Path
 from typing import Any
 
-from bench import kafka, reference
+from bench import reference
 from bench.cluster import START_S, client, delete_topics, led_topic_on, pss_mib, running
 from bench.goals.builds import COMPILED, RELEASE, build
 from bench.goals.systems import System, Turn
 from bench.rounds import Figures
+from bench.security.listener import Secured, SecuredKafka
 
 KAFKA = "Kafka"
 SYNCING_KAFKA = "Kafka, flush.messages=1"
@@ -26,9 +28,14 @@ SYNCING_KAFKA = "Kafka, flush.messages=1"
 PARTITIONS, MOCK_PARTITIONS = 6, 4
 SMALL, LARGE = 100, 1024
 PRODUCERS = 4
-REQUESTS = {"mode": "requests", "size": SMALL, "producers": PRODUCERS, "in_flight": 40}
+REQUESTS: dict[str, Any] = {
+    "mode": "requests",
+    "size": SMALL,
+    "producers": PRODUCERS,
+    "in_flight": 40,
+}
 REQUESTS_PARTITIONS = 60
-TRANSACTIONS = {"mode": "transactions", "size": SMALL, "messages": 100}
+TRANSACTIONS: dict[str, Any] = {"mode": "transactions", "size": SMALL, "messages": 100}
 TRANSACTIONS_PARTITIONS = 3
 WRITES_OF_A_TRANSACTION = 3
 """A producer waits for these in turn: its partitions are added, its records, its commit."""
@@ -36,17 +43,39 @@ _numbers = count()
 
 
 @contextmanager
-def start(side: str, directory: Path) -> Iterator[System]:
-    """Three brokers."""
+def start(side: str, directory: Path, *flags: str) -> Iterator[System]:
+    """Three brokers. `flags` are those of `quorate dev`."""
     if side == KAFKA:
-        with kafka.running(directory, {"log.segment.delete.delay.ms": "0"}) as theirs:
-            yield System(directory, theirs.pids, theirs.bootstrap)
+        theirs = SecuredKafka(directory, {"log.segment.delete.delay.ms": "0"})
+        yield from _serving(theirs, directory)
         return
     environment = build(side, directory.parent).environment
-    with running(directory, "--no-restart", environment=environment) as ours:
+    with running(directory, "--no-restart", *flags, environment=environment) as ours:
         if bool(float(ours.metrics(1).get("quorate_compiled", 0))) != (side in (COMPILED, RELEASE)):
             raise SystemExit(f"the brokers do not run the {side} build")
         yield System(directory, ours.pids, ours.bootstrap)
+
+
+def start_without_syncs(side: str, directory: Path) -> AbstractContextManager[System]:
+    """Start three brokers of quorate that are no more durable than Kafka is by default."""
+    return start(side, directory, "--unsafe-no-fsync")
+
+
+@contextmanager
+def start_with_tls(side: str, directory: Path) -> Iterator[System]:
+    """Start three brokers of quorate that have a listener for TLS too, as Kafka always has here."""
+    ours, environment = Secured(directory), build(side, directory.parent).environment
+    variables = [f"{name}={value}" for name, value in environment.items() - os.environ.items()]
+    ours.program = ("env", *variables, sys.executable, "-m", "cli.main")
+    yield from _serving(ours, directory)
+
+
+def _serving(brokers: Secured | SecuredKafka, directory: Path) -> Iterator[System]:
+    try:
+        brokers.start()
+        yield System(directory, brokers.pids, brokers.bootstrap(), secure=brokers.secure)
+    finally:
+        brokers.stop()
 
 
 def on_new_topic(turn: Turn, partitions: int, load: Callable[[str], Figures]) -> Figures:
@@ -64,9 +93,9 @@ def on_new_topic(turn: Turn, partitions: int, load: Callable[[str], Figures]) ->
         _wait_until_gone(system.directory, topic)
 
 
-def _load(turn: Turn, partitions: int, **options: Any) -> Figures:
-    load = partial(_client, turn.seconds, partitions, bootstrap=turn.system.address, **options)
-    return on_new_topic(turn, partitions, load)
+def _load(turn: Turn, partitions: int, *, tls: bool = False, **options: Any) -> Figures:
+    options |= turn.system.connection(tls=tls)
+    return on_new_topic(turn, partitions, partial(_client, turn.seconds, partitions, **options))
 
 
 def _wait_until_gone(directory: Path, topic: str) -> None:
@@ -89,9 +118,9 @@ def _mocked(turn: Turn, partitions: int = MOCK_PARTITIONS, **options: Any) -> Fi
     return _client(turn.seconds, partitions, "mock", mock_brokers=3, **options)
 
 
-def produce(size: int, turn: Turn) -> Figures:
+def produce(size: int, turn: Turn, *, tls: bool = False) -> Figures:
     """One producer at full speed."""
-    return _load(turn, PARTITIONS, mode="produce", size=size)
+    return _load(turn, PARTITIONS, tls=tls, mode="produce", size=size)
 
 
 def produce_floor(size: int, turn: Turn) -> Figures:

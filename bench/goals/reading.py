@@ -1,8 +1,10 @@
-"""Consuming with a client that is not the limit: the reader of `quorate bench`.
+"""Consuming a topic from the page cache, with real clients and with one that is not the limit.
 
-It looks only at the headers of batches, and has one fetch in flight to each broker, like Java's
-consumer. Every side gets the same batches. A fetch asks for a whole number of them: Kafka fills a
-response up with a part of the next batch, which would be sent in vain, while quorate does not.
+The latter is the reader of `quorate bench`. It looks only at the headers of batches, and has one
+fetch in flight to each broker, like Java's consumer.
+
+Every side gets the same batches. A fetch asks for a whole number of them: Kafka fills a response up
+with a part of the next batch, which would be sent in vain, while quorate does not.
 """
 
 from __future__ import annotations
@@ -11,12 +13,14 @@ import os
 import time
 from contextlib import closing
 from functools import cache
+from pathlib import Path
 
 from bench import reference
-from bench.cluster import led_topic_on
+from bench.cluster import client, led_topic_on
 from bench.frames import TIMEOUT_S, address
 from bench.goals.brokers import LARGE, PARTITIONS
 from bench.goals.systems import System, Turn
+from bench.goals.tools import run_java
 from bench.rounds import Figures
 from cli.bench.reading import Batches, BenchReader
 from partitions.client import Client, TopicPartition, records
@@ -28,6 +32,8 @@ BATCH_RECORDS, FETCH_BATCHES = 64, 16
 """So a fetch has about 1 MiB of each partition, which is the default of consumers."""
 PARTITION_MIB = 32
 ENDS = dict.fromkeys(range(PARTITIONS), PARTITION_MIB * reference.MIB // LARGE)
+JAVA_CONSUMER = Path(__file__).with_name("Reread.java")
+JAVA_WARM_UP_S = 4.0
 
 
 class _Rereader(BenchReader):
@@ -66,8 +72,8 @@ def consume(turn: Turn) -> Figures:
         counts.append(sum(header.records_count for header, _ in batches))
 
     with (
-        closing(_client(turn.system)) as client,
-        closing(_Rereader(client, TOPIC, dict.fromkeys(ENDS, 0), fetch_bytes)) as reader,
+        closing(_client(turn.system)) as own,
+        closing(_Rereader(own, TOPIC, dict.fromkeys(ENDS, 0), fetch_bytes)) as reader,
     ):
         run(reader.read(ENDS, take))  # it connects, and its buffers grow
         counts.clear()
@@ -78,6 +84,26 @@ def consume(turn: Turn) -> Figures:
                 run(reader.read(ENDS, take))
             took, used = time.perf_counter() - begin, time.process_time() - cpu_begin
     return {"per_second": sum(counts) / took, "client_cores": used / took}
+
+
+def with_librdkafka(turn: Turn, *, tls: bool = False) -> Figures:
+    """Read it with confluent-kafka, which makes an object of each record."""
+    fetch_bytes, options = FETCH_BATCHES * _fill(turn.system), turn.system.connection(tls=tls)
+    options.setdefault("librdkafka", {})["max.partition.fetch.bytes"] = fetch_bytes
+    options |= {"topic": TOPIC, "partitions": PARTITIONS, "records": sum(ENDS.values())}
+    with turn.timed():
+        return client(mode="consume", seconds=turn.seconds, **options)
+
+
+def with_java(turn: Turn) -> Figures:
+    """Read it with Java's consumer. Its JVM is new, so it first reads without counting."""
+    fetch_bytes = FETCH_BATCHES * _fill(turn.system)
+    topic = TOPIC, PARTITIONS, sum(ENDS.values()), fetch_bytes
+    with turn.timed():
+        done = run_java([JAVA_CONSUMER, turn.system.address, *topic, JAVA_WARM_UP_S, turn.seconds])
+    if done.returncode:
+        raise SystemExit(f"Java's consumer has failed: {done.stderr[-2000:]}")
+    return {"per_second": float(done.stdout.split()[-1])}
 
 
 def consume_floor(turn: Turn) -> Figures:

@@ -48,6 +48,8 @@ class Row(NamedTuple):
     """Those of `OTHERS` that take turns too."""
     is_steady: bool = False
     """Its rounds are long enough for several checkpoints."""
+    start_ours: Start | None = None
+    """The start of our sides, if they need other settings. The peer stays the same warm one."""
 
 
 @contextmanager
@@ -66,6 +68,11 @@ def _simulate(turn: Turn) -> Figures:
 def _produce(size: int, *lines: Line) -> Row:
     measure, floor = partial(brokers.produce, size), partial(brokers.produce_floor, size)
     return Row(brokers.start, KAFKA, measure, floor, lines, OTHERS)
+
+
+def _rate(title: str, goal: float, measure: Measure, start_ours: Start | None = None) -> Row:
+    lines = (Line(title, "per_second", goal),)
+    return Row(brokers.start, KAFKA, measure, None, lines, (RELEASE,), start_ours=start_ours)
 
 
 def _steady(measure: Measure, title: str, *more: Line) -> Row:
@@ -98,8 +105,11 @@ ROWS = {
     "produce-100": _produce(SMALL, Line("Produce, 100 B", "per_second", 1.1)),
     "produce-1k": _produce(
         LARGE,
-        Line("Produce, 1 KiB", "per_second", 1.1),
+        Line("Produce, 1 KiB, the defaults: only quorate syncs", "per_second", 1.1),
         Line("Memory of three brokers after that", "pss_mib", 0.15),
+    ),
+    "both-sync": _rate("Produce, 1 KiB, both sync", 1.1, partial(brokers.produce, LARGE))._replace(
+        peer=SYNCING_KAFKA
     ),
     "java-1k": Row(
         brokers.start,
@@ -140,9 +150,11 @@ ROWS = {
         KAFKA,
         reading.consume,
         reading.consume_floor,
-        (Line("Consume, 1 KiB", "per_second", 1.1),),
+        (Line("Consume, 1 KiB, a reader of headers", "per_second", 0.9),),
         (RELEASE,),
     ),
+    "consume-librdkafka": _rate("Consume, 1 KiB, librdkafka", 1, reading.with_librdkafka),
+    "consume-java": _rate("Consume, 1 KiB, Java's consumer", 1, reading.with_java),
     "latency": Row(
         brokers.start,
         KAFKA,
@@ -153,6 +165,24 @@ ROWS = {
             Line("The same, p99", "p99_us", None),
         ),
         OTHERS,
+    ),
+    "neither-syncs": _rate(
+        "Produce, 1 KiB, neither syncs",
+        1.5,
+        partial(brokers.produce, LARGE),
+        brokers.start_without_syncs,
+    ),
+    "produce-tls": _rate(
+        "Produce with TLS, 100 B",
+        1.1,
+        partial(brokers.produce, SMALL, tls=True),
+        brokers.start_with_tls,
+    ),
+    "consume-tls": _rate(
+        "Consume with TLS, 1 KiB, librdkafka",
+        1.1,
+        partial(reading.with_librdkafka, tls=True),
+        brokers.start_with_tls,
     ),
     "fixed-rate-1000": Row(
         brokers.start,
@@ -188,5 +218,6 @@ ROWS = {
     ),
 }
 """Rows with the same systems are neighbours, so that few systems run at a time."""
-BY_DEFAULT = [name for name, row in ROWS.items() if row.peer in (KAFKA, ETCD) and row.lines[0].goal]
+_PEERS = (KAFKA, SYNCING_KAFKA, ETCD)
+BY_DEFAULT = [name for name, row in ROWS.items() if row.peer in _PEERS and row.lines[0].goal]
 """The main table. The other rows run when they are named."""

@@ -85,8 +85,9 @@ class Run:
         others = [it for it in row.others if it != SYNCING_KAFKA or self._options.syncing_kafka]
         peers = [row.peer, *(others if self._options.others else ())]
         sides = [*self._options.builds, *(peers if self._options.peers else [])]
+        ours, theirs = row.start_ours or row.start, (row.start, KAFKA)
         keys: dict[str, Key | None] = {
-            side: (row.start, KAFKA if side == SYNCING_KAFKA else side) for side in sides
+            side: theirs if side in (KAFKA, SYNCING_KAFKA) else (ours, side) for side in sides
         }
         return keys | ({FLOOR: None} if row.floor else {})
 

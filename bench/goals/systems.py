@@ -9,10 +9,11 @@ from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from bench.cluster import becomes_idle, cpu_of
 from bench.rounds import Figures
+from bench.security.listener import Listener
 from bench.store.meta import Members
 
 IDLE_LIMIT_S, IDLE_WINDOW_S = 4.0, 0.2
@@ -27,6 +28,15 @@ class System(NamedTuple):
     """Bootstrap servers, or endpoints."""
     members: Members | None = None
     """Processes that measure themselves."""
+    secure: Listener | None = None
+    """The brokers' listener for TLS, if they have one."""
+
+    def connection(self, *, tls: bool) -> dict[str, Any]:
+        """Return the options with which `bench.client` connects to the brokers."""
+        if not tls:
+            return {"bootstrap": self.address}
+        assert self.secure is not None
+        return self.secure.client()
 
     def is_alive(self) -> bool:
         """Do all of them still run?"""

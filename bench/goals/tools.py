@@ -6,7 +6,9 @@ import json
 import re
 import subprocess
 import sys
+from collections.abc import Mapping, Sequence
 from functools import partial
+from types import MappingProxyType
 
 from bench.goals.brokers import LARGE, PARTITIONS, on_new_topic
 from bench.goals.systems import Turn
@@ -62,11 +64,18 @@ def _paced(per_second: int, turn: Turn, topic: str) -> Figures:
 def java_producer(turn: Turn) -> Figures:
     """`kafka-producer-perf-test.sh` at full speed, with the defaults of Java's producer. Its own
     JVM is new, so it first sends as many records that are not counted."""
+    return on_new_topic(turn, PARTITIONS, partial(_java, turn))
+
+
+def run_java(
+    program: Sequence[object], options: Mapping[str, object] = MappingProxyType({})
+) -> subprocess.CompletedProcess[str]:
+    """Run a class or a source file with Kafka's libraries. Raises Unsuitable."""
     try:
         jars.install()
     except jars.MissingTool as error:
         raise Unsuitable(str(error)) from error
-    return on_new_topic(turn, PARTITIONS, partial(_java, turn))
+    return _run(["java", "-Xmx512m", "-cp", f"{jars.JARS}/*", *map(str, program)], options)
 
 
 def _java(turn: Turn, topic: str) -> Figures:
@@ -79,15 +88,14 @@ def _java(turn: Turn, topic: str) -> Figures:
         "--num-records": 2 * records,
         "--warmup-records": records,
     }
-    program = ["java", "-Xmx512m", "-cp", f"{jars.JARS}/*", f"{jars.PACKAGE}ProducerPerformance"]
-    done = _run(program, options)
+    done = run_java([f"{jars.PACKAGE}ProducerPerformance"], options)
     found = _JAVA_RESULT.search(done.stdout)
     if done.returncode or found is None or int(found[1]) != records:
         raise SystemExit(f"Java's producer has failed: {(done.stdout + done.stderr)[-2000:]}")
     return {"per_second": float(found[2])}
 
 
-def _run(program: list[str], options: dict[str, object]) -> subprocess.CompletedProcess[str]:
+def _run(program: list[str], options: Mapping[str, object]) -> subprocess.CompletedProcess[str]:
     """The round's alarm ends a program that hangs."""
     words = [str(word) for pair in options.items() for word in pair]
     return subprocess.run([*program, *words], capture_output=True, text=True, check=False)
