@@ -97,7 +97,7 @@ def block_of(page: str, text: str) -> Block:
 def numbered(block: Block, machine: Machine) -> Block:
     """What was written for machine 1, for this one."""
     places = ("node.id = {}", "/{}.toml", "quorate@{}", '"broker{}.example', "//broker{}.example")
-    places += (" 10.0.0.{}:", "/{}.pem")
+    places += (" 10.0.0.{}:", "/{}.pem", "can-stop {}")
     return block.replaced({each.format(1): each.format(machine.number) for each in places})
 
 
