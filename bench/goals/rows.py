@@ -150,7 +150,7 @@ ROWS = {
         KAFKA,
         reading.consume,
         reading.consume_floor,
-        (Line("Consume, 1 KiB, a reader of headers", "per_second", 0.9),),
+        (Line("Consume, 1 KiB, a reader of batch headers", "per_second", 0.9),),
         (RELEASE,),
     ),
     "consume-librdkafka": _rate("Consume, 1 KiB, librdkafka", 1, reading.with_librdkafka),

@@ -18,7 +18,7 @@ from bench.table import say
 from partitions import wire
 
 ROUNDS = 5
-SECONDS = 5.0
+SECONDS = 2.0
 PARTITIONS = 6
 CONNECTIONS = 1000
 
