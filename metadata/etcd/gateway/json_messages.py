@@ -75,7 +75,10 @@ def _refuse(constant: str) -> None:
 def _integer(text: str) -> int:
     if len(text) > DIGITS_MAX:
         raise ValueError("an integer is too long")
-    return int(text)
+    try:
+        return int(text)
+    except ValueError:
+        raise ValueError(f"{text!r} is not an integer") from None
 
 
 _decoder: Final = json.JSONDecoder(parse_int=_integer, parse_constant=_refuse)
@@ -104,7 +107,16 @@ def _arguments(message: Descriptor, document: Any, depth: int) -> dict[str, Any]
         raise ValueError("the request is nested too deeply")
     fields = _fields_by_name(message)
     known = ((fields[name], value) for name, value in document.items() if name in fields)
-    return {field.name: field.read(value, depth) for field, value in known if value is not None}
+    arguments = {}
+    for field, value in known:
+        try:
+            if value is not None:
+                arguments[field.name] = field.read(value, depth)
+        except Malformed:
+            raise  # it names the innermost field already
+        except (TypeError, ValueError) as error:
+            raise Malformed(f"{message.name}.{field.name}: {error}") from error
+    return arguments
 
 
 def _read_bytes(value: Any, _depth: int) -> bytes:

@@ -88,6 +88,18 @@ def test_refuses(text: str) -> None:
         read(RangeRequest, text.encode())
 
 
+@pytest.mark.parametrize(
+    ("text", "error"),
+    [
+        ('{"compare":5}', "TxnRequest.compare: a repeated field must be an array"),
+        ('{"success":[{"request_put":{"lease":"x"}}]}', "PutRequest.lease: 'x' is not an integer"),
+    ],
+)
+def test_an_error_names_the_field(text: str, error: str) -> None:
+    with pytest.raises(Malformed, match=f"^{error}$"):
+        read(TxnRequest, text.encode())
+
+
 def test_refuses_what_is_not_utf8() -> None:
     """etcd does not where the text has no meaning, such as in unknown fields."""
     with pytest.raises(Malformed):
