@@ -45,9 +45,8 @@ FLAGS: Final = (
 GENERATED_FLAGS: Final = ("-Og", "-include", "quick.h")
 """The modules' code mostly calls Python's functions, so `-O1` would double the time of the build
 for little gain."""
-OPTIMIZED_FLAGS: Final = ("-O1",)
-"""For the few files with the small functions that all modules call, and for the key-value store,
-which gains enough to be worth it."""
+RUNTIME_FLAGS: Final = ("-O1",)
+"""For the few files with the small functions that all modules call."""
 UNIT_BYTES: Final = 3_000_000
 """C for one run of the compiler. Each run reads all declarations."""
 JOBS_MAX: Final = 16
@@ -160,19 +159,15 @@ def _units(folder: Path) -> dict[str, tuple[str, ...]]:
     """Write files that include several modules each. Return all files to compile with their
     options, the slowest first."""
     main = folder / f"__native_{compiled.GROUP}.c"
-    store = sorted(folder.glob("__native_metadata___*.c"))
-    parts = sorted(set(folder.glob("*.c")) - {main, *store}, key=lambda path: -path.stat().st_size)
+    parts = sorted(set(folder.glob("*.c")) - {main}, key=lambda path: -path.stat().st_size)
     count = -(-sum(path.stat().st_size for path in parts) // UNIT_BYTES)
-    units = {f"unit{number}.c": parts[number::count] for number in range(count)}
-    for name, included in {"store.c": store, **units}.items():
-        (folder / name).write_text("".join(f'#include "{path.name}"\n' for path in included))
+    for number in range(count):
+        lines = [f'#include "{path.name}"\n' for path in parts[number::count]]
+        (folder / f"unit{number}.c").write_text("".join(lines))
     for name in C_FILES:
         shutil.copy(HERE / name, folder)
-    return {
-        "store.c": OPTIMIZED_FLAGS,
-        **dict.fromkeys(units, GENERATED_FLAGS),
-        **dict.fromkeys((main.name, "lookups.c", "loader.c"), OPTIMIZED_FLAGS),
-    }
+    generated = {f"unit{number}.c": GENERATED_FLAGS for number in range(count)}
+    return generated | dict.fromkeys((main.name, "lookups.c", "loader.c"), RUNTIME_FLAGS)
 
 
 def _cores() -> int:
