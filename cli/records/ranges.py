@@ -185,8 +185,10 @@ def watermarks(
             try:
                 return client.get_watermark_offsets(topic_partition, timeout=target.timeout_s)
             except KafkaException as error:
-                if error.args[0].code() not in between_leaders or time.monotonic() > deadline:
+                if error.args[0].code() not in between_leaders:
                     clients.fail(error.args[0], target, doing)
+                if time.monotonic() > deadline:
+                    clients.fail(error.args[0], target, f"{doing}, which has no leader")
             client.poll(POLL_S)  # nothing is assigned yet: this only returns errors
             # It answers from its metadata cache, which only this refreshes soon.
             with suppress(KafkaException):

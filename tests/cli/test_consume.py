@@ -63,8 +63,9 @@ def test_a_partition_between_two_leaders_is_asked_again(code: int) -> None:
     ("code", "timeout_s"), [(KafkaError._UNKNOWN_PARTITION, 0.0), (KafkaError._TRANSPORT, 30.0)]
 )
 def test_other_errors_and_the_end_of_the_time_are_failures(code: int, timeout_s: float) -> None:
-    with pytest.raises(Failed, match="asking for the end of t partition 0"):
+    with pytest.raises(Failed, match="asking for the end of t partition 0") as failed:
         ask(Asked(code, 1 << 30), timeout_s)
+    assert ("has no leader" in str(failed.value)) is (code == KafkaError._UNKNOWN_PARTITION)
 
 
 def test_a_reader_that_has_left_ends_it_though_no_record_comes() -> None:
