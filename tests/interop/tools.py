@@ -146,7 +146,7 @@ CALLS = (
         CONFIGS,
         "--alter --entity-type groups --entity-name readers "
         "--add-config consumer.session.timeout.ms=1000",
-        r"group\.consumer\.min\.session\.timeout\.ms",
+        r"group\.consumer\.min\.session\.timeout\.ms|must be in the range 45000 to",
     ),
     Call(
         "set a client's quota",
