@@ -514,7 +514,7 @@ def re_replicate(
     for at in sorted(there.held_by(broker) - offline.keys()):
         if there.holders(at) == {broker}:
             way_out = f"--recreate-lost gives it up{lost_replicas.first_step(at, there)}"
-            note(f"quorate: {at[0]}-{at[1]} has lost its only replica; {way_out}")
+            note(f"quorate: {at[0]}-{at[1]} has lost its only replica; if never tiered, {way_out}")
     if dry_run:
         _show_moves(plan, there, output, unchanged=True)
         for topic, number in sorted(partition for partition in offline if offline[partition]):

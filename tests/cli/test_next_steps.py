@@ -93,6 +93,7 @@ def test_a_lost_machine_with_an_only_replica_can_be_removed(scene, was_reassigne
     ]:
         last = scene.ask(words, code).err.splitlines()[-1]
         assert "only replica of single-0" in last and "node.id=4 on a new directory" in last
+        assert last.index("quorate topic restore") < last.index("quorate topic delete")
     cancel = "topic reassign single --partition 0 --cancel --wait 0"
     assert (cancel in last) is was_reassigned
     if was_reassigned:

@@ -31,7 +31,8 @@ def advice(broker: int, there: ClusterLayout) -> str:
     delete = hint("quorate topic delete", partitions[0][0])
     text = (
         f"broker {broker} is down, and has the only replica of {names}. Start it if you can. If "
-        f"its data is lost for good, delete such topics ({delete}), or begin these partitions "
+        "its data is lost for good, save what was tiered with `quorate topic restore`, and then "
+        f"delete such topics ({delete}). Partitions that were never tiered can instead begin "
         f"again, empty: on any machine, start a broker with node.id={broker} on a new directory "
         "(`quorate storage format --directory-id new`), and run "
         f"`quorate broker re-replicate {broker:d} --recreate-lost`"
