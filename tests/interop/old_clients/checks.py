@@ -117,7 +117,7 @@ def _ends(written: Iterable[Message]) -> dict[tuple[str, int], int]:
 
 def authenticates(mechanism: str, client: Client, cluster: Cluster, name: str) -> None:
     cluster.create(name)
-    access = cluster.access(mechanism)
+    access = cluster.sasl_access(mechanism)
     sent = produce(client, access, [("none", messages(name, range(3)))])
     check_read(client, access, name, sent)
     try:

@@ -89,7 +89,7 @@ class Cluster:
             user = UserScramCredentialUpsertion("alice", how, PASSWORD.encode(), b"salt")
             self._admin.alter_user_scram_credentials([user])["alice"].result(PATIENCE_S)
 
-    def access(self, mechanism: str) -> Access:
+    def sasl_access(self, mechanism: str) -> Access:
         """The listener with SASL."""
         address = self._brokers.links.address
         ports = self._brokers.sasl_ports.items()
