@@ -287,7 +287,7 @@ class Clone(Mistake):
             broker.is_copy = True
         else:
             return
-        clone.start()
+        try_start(clone)  # it refuses if it was copied while a volume was not mounted
         mesh = clone.mesh
         met = await until(cluster, lambda: mesh.refused or mesh.connected(), self._lasts_us)
         self._evidence = Evidence(met, f"the clone has {'' if met else 'not '}reached a broker")

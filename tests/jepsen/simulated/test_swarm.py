@@ -186,6 +186,16 @@ def test_recoveries_salvage_and_follow_and_indexes_are_repaired():
 
 @pytest.mark.sim
 @pytest.mark.guard
+def test_a_clone_of_a_broker_without_its_mount_may_refuse_to_start():
+    steps = ScheduledFault(2, "late-mount 4", 2), ScheduledFault(2.5, "clone:copy 4", 1)
+    given = Draw(activities=("operators",), brokers=4, steps=steps)
+    for seed in range(3):
+        verdict = simulate(plan_of(seed, given)).verdict
+        assert verdict.valid, verdict.anomalies
+
+
+@pytest.mark.sim
+@pytest.mark.guard
 def test_delay_topics_are_cancelled_in_retried_and_recovered():
     given = Draw(
         ledgers=(("room", "validation"), ("room",)),
