@@ -135,7 +135,7 @@ class KnownTimelines:
         self._peers.pop(replica.node, None)
         if timeline is not None:
             self._peers[replica.node] = replica, incarnation
-            self._learn(replica, timeline)
+            self._learn(replica, timeline, is_connecting=True)
             self.send()
             self._send_all(replica.node)
 
@@ -245,9 +245,9 @@ class KnownTimelines:
         )
         self._store(self._me)
 
-    def _learn(self, replica: ReplicaId, news: Timeline) -> None:
+    def _learn(self, replica: ReplicaId, news: Timeline, is_connecting: bool = False) -> None:
         before = self.all.get(replica)
-        if before is None and not self._make_space(replica, news):
+        if before is None and not self._make_space(replica, news, is_connecting):
             return
         after = timelines.shortened(timelines.merged(before or (), news))
         if after != before:
@@ -258,18 +258,21 @@ class KnownTimelines:
             self._has_event |= any((run.key, run.has_voted) not in known for run in changed)
             self._store(replica)
 
-    def _make_space(self, replica: ReplicaId, news: Timeline) -> bool:
+    def _make_space(self, replica: ReplicaId, news: Timeline, is_connecting: bool) -> bool:
         """Prepare to record which processes have run on the data directory of `replica`, by
         forgetting any other directory of the same node: only one per node is kept.
 
-        Return False if `replica` is not to be recorded, for example because its node has a newer
-        directory or too many nodes are recorded already.
+        That is the connected directory, or else the newer one. Two directories must never replace
+        each other in turn, because every replacement is sent to all peers.
+
+        Return False if `replica` is not to be recorded, also if too many nodes are recorded.
         """
         if not news or replica.node == self._me.node or replica.node < 0:
             return False
+        is_up = self._engine.reachability.is_up
+        is_connected = is_connecting or is_up(replica)
         for other in [each for each in self.all if each.node == replica.node]:
-            is_connected = self._peers.get(replica.node, (None,))[0] == replica
-            if self.all[other][-1].key > news[-1].key and not is_connected:
+            if not is_connected and (is_up(other) or self.all[other][-1].key > news[-1].key):
                 return False
             del self.all[other]
             self._unsent.pop(other, None)

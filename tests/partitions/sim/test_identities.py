@@ -11,7 +11,7 @@ from jepsen.mutants import MUTANTS
 from jepsen.simulated.mistakes import until
 from partitions.testing import SimCluster
 from raftlog.disk import peer_rounds, stale_directory
-from raftlog.engine.network import identities
+from raftlog.engine.network import identities, timelines
 from raftlog.engine.network.known_timelines import forget_timelines
 from raftlog.engine.network.refusals import PeerRefusal
 from raftlog.errors import CorruptLog
@@ -291,3 +291,24 @@ def test_a_mutant_that_believes_any_accuser_is_caught(monkeypatch):
     MUTANTS["believe-any-accuser"].patch(monkeypatch)
     with pytest.raises(AssertionError, match="condemned"):
         test_what_is_left_of_a_copy_of_the_cluster_condemns_nobody("duplicate")
+
+
+def test_news_of_two_directories_of_one_broker_do_not_replace_each_other_in_turn():
+    """Each replacement is sent to all peers, so taking turns would flood the cluster."""
+    cluster, _, broker = with_topic()
+    first, second = (each for each in cluster.brokers.values() if each is not broker)
+    known, original = first.mesh.identities._timelines, broker.replica
+    twin, older = original._replace(directory=bytes(range(16))), known.all[original]
+    newer = (older[-1]._replace(started_ms=older[-1].started_ms + 1),)
+
+    def kept_after(replica, timeline):
+        known._receive(second.replica, timelines.encode({replica: timeline}))
+        return [each for each in known.all if each.node == broker.node]
+
+    assert kept_after(twin, newer) == [original]
+    broker.kill()
+    wait(cluster, US)
+    assert kept_after(twin, newer) == kept_after(original, older) == [twin]
+    broker.start()
+    wait(cluster, 3 * US)
+    assert kept_after(twin, newer) == [original]
