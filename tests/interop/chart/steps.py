@@ -26,8 +26,6 @@ CHART = "packaging/helm/quorate"
 PODS = "--selector=app.kubernetes.io/instance=quorate"
 VALUES = f"image.repository={images.REPOSITORY},antiAffinity=preferred,resources.requests.cpu=200m"
 IN_POD = ("kubectl", "exec", "quorate-0", "--")
-RETURN_LEADERS = "auto.leader.rebalance.enable"
-CHECK_LEADERS = "leader.imbalance.check.interval.seconds"
 
 
 class Operator:
@@ -53,16 +51,11 @@ class Operator:
         return ""
 
     def upgrade(self):
-        """As the manual says. Only the wait for the next check of leaders is made shorter."""
         former = self._pods()
-        self._configure("set", f"{RETURN_LEADERS}=false", f"{CHECK_LEADERS}=5")
         self._helm("upgrade", CHECKOUT, images.CURRENT)
         self._wait_for_pods(but=former)
         assert __version__ in run(*IN_POD, "quorate", "--version")
-        self._configure("unset", RETURN_LEADERS)
-        stalls = self._settle()
-        self._configure("unset", CHECK_LEADERS)
-        return stalls
+        return self._settle()
 
     def restart(self):
         former = self._pods()
@@ -100,9 +93,6 @@ class Operator:
 
     def _helm(self, verb, source, tag):
         run("helm", verb, "quorate", source / CHART, f"--set={VALUES},image.tag={tag}")
-
-    def _configure(self, verb, *settings):
-        run(*IN_POD, "quorate", "config", verb, "--cluster", *settings)
 
     def _pods(self):
         """Whether each is ready, by its uid."""
