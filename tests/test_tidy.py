@@ -7,6 +7,7 @@ import re
 from collections import Counter
 from collections.abc import Iterator
 from functools import cache
+from importlib.util import resolve_name
 from pathlib import Path
 from typing import NamedTuple
 
@@ -54,6 +55,8 @@ class Outline(NamedTuple):
     """Those that it defines, outside of functions and classes."""
     borrowed: set[str]
     """Full names of what it imports, and of the classes that it takes from imported modules."""
+    test_modules: set[str]
+    """Full names of the modules of tests that it imports, or imports from."""
 
 
 def statements(node: ast.AST) -> Iterator[ast.AST]:
@@ -64,12 +67,27 @@ def statements(node: ast.AST) -> Iterator[ast.AST]:
             yield from statements(inner)
 
 
+def imported_tests(tree: ast.AST, folder: Path) -> set[str]:
+    names = []
+    for node in statements(tree):
+        if isinstance(node, ast.Import):
+            names += [each.name for each in node.names]
+        elif isinstance(node, ast.ImportFrom):
+            names += [
+                "." * node.level + f"{node.module or ''}.{each.name}".lstrip(".")
+                for each in node.names
+            ]
+    package = ".".join(folder.relative_to(ROOT).parts)
+    found = (re.match(r"tests(\.\w+)*?\.test_\w+", resolve_name(each, package)) for each in names)
+    return {each[0] for each in found if each}
+
+
 @cache
 def outline(path: Path) -> Outline:
     """The file, parsed once for all tests."""
     text = path.read_text(encoding="utf-8")
     tree = ast.parse(text, str(path))
-    found = Outline(set(), [], [], set())
+    found = Outline(set(), [], [], set(), imported_tests(tree, path.parent))
     found.classes.extend(node.name for node in tree.body if isinstance(node, ast.ClassDef))
     attributes = set(re.findall(r"\b([a-z_]\w*)\.([A-Z][a-z]\w*)", text))
     loops = []
@@ -121,6 +139,29 @@ def test_tests_wait_for_conditions_and_not_for_time() -> None:
         if "  # " not in path.read_text(encoding="utf-8").splitlines()[line - 1]
     ]
     assert not offenders, report(offenders)
+
+
+def imports_of_test_modules() -> set[str]:
+    return {
+        f"{path.relative_to(ROOT)} imports {module}"
+        for path in python_files("tests")
+        for module in outline(path).test_modules
+    }
+
+
+def test_test_modules_get_no_new_importers() -> None:
+    """Move what two modules share into a kit beside them. The list of old cases only shrinks."""
+    old = (ROOT / "tests/old_imports.txt").read_text().splitlines()
+    offenders = sorted(imports_of_test_modules().difference(old))
+    assert not offenders, report(offenders)
+
+
+def test_imports_of_test_modules_are_found_in_every_form() -> None:
+    tree = ast.parse(
+        "import tests.cli.test_a; from tests.cli import kit, test_b; from . import test_c\n"
+        "def inner(): from .test_d import test_it; from ..cli.test_e import x; from .kit import y"
+    )
+    assert imported_tests(tree, ROOT / "tests/cli") == {f"tests.cli.test_{x}" for x in "abcde"}
 
 
 def test_nothing_was_left_for_later_in_a_comment() -> None:

@@ -31,6 +31,7 @@ from raftlog.host import mesh as mesh_module
 from raftlog.host.connecting import Connector, Patience
 from raftlog.host.peer_listener import bind, listen
 from tests.raftlog.host.test_mesh import Peer, hello
+from tests.waiting import until
 
 PATIENCE_S = 60
 needs_ipv6 = pytest.mark.skipif(not system.is_own_address("::1"), reason="loopback has no ::1")
@@ -63,12 +64,6 @@ def names(monkeypatch):
     monkeypatch.setattr(connecting, "RESOLVE_S", 0.001)
     yield server
     server.answers.set()
-
-
-async def until(condition):
-    with trio.fail_after(PATIENCE_S):
-        while not condition():  # noqa: ASYNC110
-            await trio.sleep(0.005)
 
 
 async def test_peers_wait_for_a_late_and_slow_name_and_say_so(names):

@@ -7,7 +7,7 @@ import json
 import os
 import signal
 import sys
-from collections.abc import AsyncIterator, Callable, Mapping
+from collections.abc import AsyncIterator, Mapping
 from contextlib import asynccontextmanager, closing
 from pathlib import Path
 from typing import Any
@@ -25,6 +25,7 @@ from cli.exits import ExitCode, exit_code
 from cli.supervision import processes
 from partitions.tools.errors import Failed
 from tests.cli import fake_broker
+from tests.waiting import until
 
 PATIENCE_S = 20.0
 
@@ -76,12 +77,6 @@ class Bench:
     def published(self) -> dict[int, int | None]:
         content = json.loads(self.ready_file.read_text(encoding="utf-8"))
         return {broker["id"]: broker["pid"] for broker in content["brokers"]}
-
-
-async def until(condition: Callable[[], bool]) -> None:
-    """Look again until it holds; the caller's time-out bounds it."""
-    while not condition():  # noqa: ASYNC110
-        await trio.sleep(0.01)
 
 
 def alive(pid: int | None) -> bool:

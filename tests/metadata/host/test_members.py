@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import shutil
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator
 from itertools import permutations
 from pathlib import Path
 
@@ -15,6 +15,7 @@ from metadata.host.store import Store
 from metadata.store.errors import Unavailable
 from tests.metadata.host.processes import OPEN, PATIENCE_S, Members, members
 from tests.soak import first
+from tests.waiting import until
 
 pytestmark = pytest.mark.live
 
@@ -24,15 +25,6 @@ async def three(tmp_path: Path) -> AsyncIterator[Members]:
     """Not started."""
     async with members(tmp_path, 3) as found:
         yield found
-
-
-async def until(condition: Callable[[], object]) -> None:
-    """Other processes give no event to wait for."""
-    with trio.fail_after(PATIENCE_S):
-        while True:
-            if condition():
-                return
-            await trio.sleep(0.001)
 
 
 async def voting(store: Store, *addresses: str) -> None:

@@ -26,8 +26,8 @@ from raftlog import free_ports
 from raftlog.addresses import split
 from raftlog.host import TrioReactor
 from raftlog.types import ReplicaId
-from tests.metadata.host.test_members import until
 from tests.metadata.security.certificates import Certificates
+from tests.waiting import until
 
 pytestmark = pytest.mark.live
 

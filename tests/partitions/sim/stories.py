@@ -6,7 +6,7 @@ import pytest
 
 from jepsen.mutants import MUTANTS
 from partitions.testing import SimCluster
-from tests.partitions.sim.test_reassignment import TOPIC, settled
+from tests.partitions.sim.reassignment_kit import TOPIC, settled
 
 US = 1_000_000
 

@@ -18,15 +18,11 @@ from raftlog.disk.properties import read_properties, write_properties
 from raftlog.errors import PeerFault
 from tests.partitions.kit import batch_of
 from tests.partitions.sim.test_creation import create, grow, missing
-from tests.partitions.sim.test_offline import SECOND_US, ask
+from tests.partitions.sim.topic_kit import SECOND_US, ask
 from tests.soak import first
+from tests.waiting import sleep_until
 
 pytestmark = pytest.mark.sim
-
-
-async def until(cluster: SimCluster, condition) -> None:
-    while not condition():
-        await cluster.sleep(SECOND_US // 20)
 
 
 async def lose(cluster: SimCluster, node: int) -> None:
@@ -34,7 +30,7 @@ async def lose(cluster: SimCluster, node: int) -> None:
     await cluster.all_alive()
     cluster.brokers[node].kill()
     images = [broker.broker.metadata for broker in cluster.running()]
-    await until(cluster, lambda: all(each.image.brokers[node].fenced for each in images))
+    await sleep_until(cluster, lambda: all(each.image.brokers[node].fenced for each in images))
 
 
 async def written_without(cluster: SimCluster, node: int) -> None:
@@ -139,21 +135,21 @@ def test_an_initial_voter_returns_after_a_reassignment_that_has_kept_it(
     client, metadata = cluster.client(), cluster.brokers[1].broker.metadata
 
     async def story() -> None:
-        await until(cluster, lambda: len(metadata.image.unfenced()) == 3)
+        await sleep_until(cluster, lambda: len(metadata.image.unfenced()) == 3)
         cluster.brokers[3].kill()
-        await until(cluster, lambda: metadata.image.brokers[3].fenced)
+        await sleep_until(cluster, lambda: metadata.image.brokers[3].fenced)
         await create(cluster, "t", 1)
         await client.produce("t", 0, batch_of(b"acknowledged"))
         cluster.brokers[4].start()
-        await until(cluster, lambda: len(metadata.image.unfenced()) == 3)
+        await sleep_until(cluster, lambda: len(metadata.image.unfenced()) == 3)
         await client.reassign("t", 0, [1, 4, 3])
-        await until(cluster, lambda: metadata.image.topic("t").partitions[0].settled_term)
+        await sleep_until(cluster, lambda: metadata.image.topic("t").partitions[0].settled_term)
         if is_filled:
             cluster.brokers[3].start()
             await settle(cluster, "t", 1)
         cluster.brokers[4].kill()
         if not is_filled:
-            await until(cluster, lambda: cluster.leader("t", 0) is None)
+            await sleep_until(cluster, lambda: cluster.leader("t", 0) is None)
             cluster.brokers[3].start()
         assert await client.produce("t", 0, batch_of(b"next")) == 1
 
@@ -167,7 +163,7 @@ def test_a_broker_that_returns_with_a_new_disk_is_added_by_the_leader() -> None:
     async def story() -> None:
         await written_without(cluster, 3)
         start_with_a_new_disk(cluster, 3)
-        await until(cluster, lambda: 3 in cluster.replicas("t", 0))
+        await sleep_until(cluster, lambda: 3 in cluster.replicas("t", 0))
         assert cluster.replicas("t", 0)[3].creation.voters == ()
         await settle(cluster, "t", 1)
 
@@ -187,7 +183,7 @@ def two_new_disks() -> None:
         cluster.brokers[2].kill()
         former = start_with_a_new_disk(cluster, 2)
         start_with_a_new_disk(cluster, 3)
-        await until(cluster, lambda: is_registered(cluster, 2) and is_registered(cluster, 3))
+        await sleep_until(cluster, lambda: is_registered(cluster, 2) and is_registered(cluster, 3))
         for _ in range(100):
             await cluster.sleep(SECOND_US // 20)
             leaders = {n for n, each in cluster.replicas("t", 0).items() if each.is_leader}

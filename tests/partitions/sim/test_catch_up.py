@@ -7,9 +7,9 @@ import pytest
 from partitions.testing import SimCluster
 from partitions.testing.client import SimClient
 from tests.partitions.kit import batch_of
-from tests.partitions.sim.test_dynamic_settings import BROKER, SETTLE_US, succeed
-from tests.partitions.sim.test_dynamic_settings import TOPIC as TOPICS
-from tests.partitions.sim.test_reassignment import settled
+from tests.partitions.sim.reassignment_kit import settled
+from tests.partitions.sim.settings_kit import BROKER, SETTLE_US, succeed
+from tests.partitions.sim.settings_kit import TOPIC as TOPICS
 
 TOPIC = "words"
 SIZE, COUNT = 50_000, 40

@@ -12,7 +12,7 @@ from partitions.testing import SimCluster
 from partitions.testing.broker import SimBroker
 from partitions.testing.client import SimClient
 from raftlog.engine import snapshot_transfer
-from tests.partitions.sim.test_offline import SECOND_US, SMALL, TOPIC, leader_of
+from tests.partitions.sim.topic_kit import SECOND_US, SMALL, TOPIC, leader_of
 
 ALL = 1 << 62
 

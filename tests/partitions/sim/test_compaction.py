@@ -8,9 +8,9 @@ from partitions.replicas.replica import PartitionReplica
 from partitions.testing import SimCluster
 from partitions.testing.broker import SimBroker
 from partitions.testing.client import SimClient
-from tests.partitions.sim.test_dynamic_settings import TOPIC as TOPIC_RESOURCE
-from tests.partitions.sim.test_dynamic_settings import succeed
-from tests.partitions.sim.test_offline import flip
+from tests.partitions.sim.settings_kit import TOPIC as TOPIC_RESOURCE
+from tests.partitions.sim.settings_kit import succeed
+from tests.partitions.sim.topic_kit import flip
 
 TOPIC = "words"
 KEYS = 5

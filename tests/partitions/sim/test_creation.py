@@ -15,7 +15,7 @@ from partitions.replicas.creation import CREATIONS_PER_TURN, Creation
 from partitions.testing import SimCluster
 from partitions.testing.network import address_of
 from raftlog.cbor_schema import ANYTHING
-from tests.partitions.sim.test_offline import SECOND_US, ask
+from tests.partitions.sim.topic_kit import SECOND_US, ask
 
 TIMEOUT_MS = 20_000
 

@@ -9,9 +9,9 @@ import pytest
 from partitions.records import Record, build_batch
 from partitions.storage.log import segment_producers
 from tests.partitions.kit import batch_of
+from tests.partitions.sim.reassignment_kit import TOPIC
 from tests.partitions.sim.stories import assert_catches, wait, with_partition, within
 from tests.partitions.sim.test_full_disk import MIB, SETTINGS, leave, refuse
-from tests.partitions.sim.test_reassignment import TOPIC
 
 PERIODIC_TASKS = {
     "compaction": {"cleanup.policy": "compact", "segment.ms": "3000"},

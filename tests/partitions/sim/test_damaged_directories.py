@@ -13,7 +13,7 @@ from partitions.testing.broker import SimBroker
 from partitions.testing.consumer import SimConsumer
 from raftlog.testing.disk import VirtualDisk
 from tests.partitions.kit import batch_of
-from tests.partitions.sim.test_offline import (
+from tests.partitions.sim.topic_kit import (
     BATCHES,
     SCRUBBING,
     SECOND_US,

@@ -22,6 +22,7 @@ from partitions.testing import SimCluster
 from partitions.testing.consumer import visible
 from partitions.testing.logs import quiet_logs
 from tests.partitions.registry.kit import mirror
+from tests.waiting import run_until
 
 pytestmark = pytest.mark.sim
 SECOND_US = 1_000_000
@@ -64,8 +65,7 @@ class Scene:
         self.run(sleep())
 
     def until(self, condition) -> None:
-        reactor = self.cluster.reactor
-        assert reactor.run_until(condition, limit_us=reactor.now_us() + 60 * SECOND_US)
+        run_until(self.cluster, condition)
 
     def records(self, topic: str = "t", start: int = 0) -> list[Record]:
         found: list[Record] = []

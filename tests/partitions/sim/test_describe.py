@@ -14,7 +14,7 @@ from partitions.testing.broker import SimBroker
 from partitions.testing.copies import settle
 from raftlog.types import METADATA_GROUP
 from tests.partitions.sim.test_observers import caught_up
-from tests.partitions.sim.test_offline import (
+from tests.partitions.sim.topic_kit import (
     SECOND_US,
     TOPIC,
     ask,

@@ -12,9 +12,9 @@ from partitions.client import ClientError, TopicPartition, offsets
 from partitions.ops.health import readiness
 from partitions.records import Record, build_batch
 from tests.partitions.kit import batch_of
+from tests.partitions.sim.reassignment_kit import TOPIC
 from tests.partitions.sim.stories import assert_catches, wait, with_partition, within
 from tests.partitions.sim.test_full_disk import MIB, SETTINGS, leave, unknown_disks
-from tests.partitions.sim.test_reassignment import TOPIC
 
 BATCH = batch_of(bytes(250_000))
 MINIMUM = 4 * MIB

@@ -11,8 +11,8 @@ from partitions.client import ClientError
 from partitions.errors import ErrorCode
 from partitions.testing import SimCluster
 from partitions.testing.client import SimClient
+from tests.partitions.sim.reassignment_kit import settled
 from tests.partitions.sim.test_compaction import write
-from tests.partitions.sim.test_reassignment import settled
 
 TOPIC = "words"
 REFUSALS = (ErrorCode.INVALID_UPDATE_VERSION, ErrorCode.UNSUPPORTED_VERSION)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from partitions.replicas.replica import PartitionReplica
-from tests.partitions.sim.test_offline import (
+from tests.partitions.sim.topic_kit import (
     BATCHES,
     SECOND_US,
     TOPIC,

@@ -11,9 +11,9 @@ from partitions.client import ClientError
 from partitions.health_causes import HealthCause
 from partitions.ops.health import readiness
 from tests.partitions.kit import batch_of
+from tests.partitions.sim.reassignment_kit import TOPIC
 from tests.partitions.sim.stories import US, assert_catches, wait, with_partition, within
 from tests.partitions.sim.test_draining import leaders, leads, started
-from tests.partitions.sim.test_reassignment import TOPIC
 
 
 def is_ready(broker):

@@ -30,8 +30,9 @@ from partitions.replicas.replica import PartitionReplica
 from partitions.testing import SimCluster
 from partitions.testing.copies import check_copies, settle
 from raftlog.testing.reactor import EPOCH_MS
-from tests.partitions.tools.admin.test_tiering import SETTINGS, allow_only, until
+from tests.partitions.tools.admin.test_tiering import SETTINGS, allow_only
 from tests.soak import first
+from tests.waiting import run_until
 
 PLACE = TopicPartition("t", 0)
 SECOND_US = 1_000_000
@@ -68,7 +69,7 @@ def fill(cluster, client, *piece):
 
 def wait(cluster, seconds):
     later_us = cluster.reactor.now_us() + seconds * SECOND_US
-    until(cluster, lambda: cluster.reactor.now_us() > later_us)
+    run_until(cluster, lambda: cluster.reactor.now_us() > later_us)
 
 
 async def read(client, offset=None):
@@ -122,7 +123,7 @@ def check_a_copy_under_faults(seed):
         if fault == 0:
             wait(cluster, 2)
             cluster.heal()
-        until(cluster, lambda work=work: work.done)
+        run_until(cluster, lambda work=work: work.done)
         assert results(work.value)[PLACE] == Filled(piece.log_start, piece.end)
         assert fill(cluster, client, *pieces[random.randint(0, at)]).end == piece.end
     cluster.start()
@@ -216,7 +217,7 @@ def test_retention_waits_until_the_topic_is_opened():
     wait(cluster, 3)
     assert len(cluster.run(read(client))) == 2
     cluster.run(imports.open_topics(client, ["t"]))
-    until(cluster, lambda: cluster.replicas("t", 0)[1].log_start_offset == 10)
+    run_until(cluster, lambda: cluster.replicas("t", 0)[1].log_start_offset == 10)
 
 
 def test_compaction_keeps_the_latest_of_batches_that_were_compacted_before():

@@ -21,17 +21,14 @@ from tests.partitions.sim.test_compacted_followers import (
     started,
     write,
 )
-from tests.partitions.sim.test_offline import SECOND_US, SMALL, TOPIC, leader_of
+from tests.partitions.sim.topic_kit import SECOND_US, SMALL, TOPIC, leader_of
 from tests.partitions.storage.kit import batch
 from tests.soak import first
+from tests.waiting import run_until
 
 
 def run(cluster: SimCluster, seconds: float) -> None:
     cluster.reactor.run_until(cluster.reactor.now_us() + int(seconds * SECOND_US))
-
-
-def until(cluster: SimCluster, condition) -> None:
-    assert cluster.reactor.run_until(condition, limit_us=cluster.reactor.now_us() + 60 * SECOND_US)
 
 
 def replica_of(cluster: SimCluster, broker: SimBroker):
@@ -77,7 +74,7 @@ def test_no_sync_runs_on_the_loop_while_the_disk_is_read() -> None:
     leader.read_latency = lambda random: 2 * SECOND_US
     before = leader.broker.engine.statistics().rounds_in_place
     cluster.spawn(cluster.client().fetch(TOPIC, 0, 0))
-    until(cluster, lambda: leader.broker.manager.readers.running)
+    run_until(cluster, lambda: leader.broker.manager.readers.running)
     cluster.run(write(client, 35, 5))
     assert leader.broker.manager.readers.running
     assert leader.broker.engine.statistics().rounds_in_place == before > 0
@@ -121,7 +118,7 @@ def test_groups_that_catch_up_take_turns(monkeypatch: pytest.MonkeyPatch) -> Non
 
     monkeypatch.setattr(log_reads.LogReads, "count", count)
     away.start()
-    until(cluster, lambda: sum(each.log.end for each in away.broker.manager.running()) == 9)
+    run_until(cluster, lambda: sum(each.log.end for each in away.broker.manager.running()) == 9)
     assert len(set(reads)) == len(reads) >= 9, "one read in a pass"
 
 
@@ -168,14 +165,14 @@ def test_retention_and_deletion_leave_nothing_and_free_nothing_on_the_loop(monke
     replica_of(cluster, leader).delete_records(39, lambda outcome: None)
     run(cluster, 0.5)
     leader.broker.manager.enforce_retention()
-    until(cluster, lambda: len(segments(leader)) == 1)
+    run_until(cluster, lambda: len(segments(leader)) == 1)
     leader.slow(lambda random, background: 500_000 if background else 100)
     before = segments(leader)
     cluster.run(client.delete_topic(TOPIC))
     cluster.run(client.create_topic(TOPIC, 1, 3, SMALL))
     cluster.run(write(client, 0, 2))
     assert set(before) <= set(segments(leader)), "the new topic does not wait for the old files"
-    until(cluster, lambda: all(len(segments(each)) == 1 for each in cluster.running()))
+    run_until(cluster, lambda: all(len(segments(each)) == 1 for each in cluster.running()))
     caught_up(cluster)
     assert len(records(replica_of(cluster, leader))) == 2
     never_waited(cluster)
@@ -197,7 +194,7 @@ def cut_power(cluster: SimCluster, broker: SimBroker, call: int, is_over) -> boo
     broker.disk.cut_at_call = broker.disk.calls + call
     was_cut = False
     try:
-        until(cluster, is_over)
+        run_until(cluster, is_over)
     except PowerCut:
         was_cut = True
     broker.crash()
@@ -221,7 +218,7 @@ def test_a_start_completes_an_interrupted_removal(whole: bool, call: int) -> Non
     cut_power(cluster, victim, call, lambda: len(segments(victim)) == left)
     run(cluster, 1)
     victim.broker.manager.enforce_retention()
-    until(cluster, lambda: len(segments(victim)) == left)
+    run_until(cluster, lambda: len(segments(victim)) == left)
     never_waited(cluster)
     if not whole:
         assert [record.offset for record in records(replica_of(cluster, victim))][-1] == 29
@@ -234,7 +231,7 @@ def test_power_may_fail_at_any_call_of_an_installation(call: int) -> None:
     compact_on(cluster, leader)
     away.start()
     group = replica_of(cluster, away).group_handle
-    until(cluster, lambda: group.sink is not None)
+    run_until(cluster, lambda: group.sink is not None)
     cut_power(
         cluster, away, call, lambda: group.commit > 30 and not away.broker.manager.remover.is_busy
     )
@@ -251,13 +248,13 @@ def test_a_broker_goes_on_while_it_installs_a_snapshot() -> None:
     away.slow(lambda random, background: 2 * SECOND_US if background else 100)
     away.start()
     replica = replica_of(cluster, away)
-    until(cluster, lambda: replica.group_handle.replacing)
+    run_until(cluster, lambda: replica.group_handle.replacing)
     away.broker.manager.checkpoint(replica)
     leader.kill()
     run(cluster, 1.5)
     assert replica.log.end == 5 and cluster.controller() is not None
     cluster.run(write(client, 40, 1))
-    until(cluster, lambda: replica.high_watermark == 36)
+    run_until(cluster, lambda: replica.high_watermark == 36)
     never_waited(cluster)
 
 
@@ -288,11 +285,11 @@ def test_writes_wait_for_the_disk_and_heartbeats_do_not(leads: bool, background:
         return all(replica.high_watermark == count + 1 for replica in replicas.values())
 
     cluster.spawn(produce())
-    until(cluster, lambda: write_back.backlog.is_behind or is_over())
+    run_until(cluster, lambda: write_back.backlog.is_behind or is_over())
     began_us = cluster.reactor.now_us()
     assert cluster.run(cluster.client().list_offsets("fast", 0)) < count
     assert cluster.reactor.now_us() - began_us < SECOND_US // 10, "other requests are served"
-    until(cluster, is_over)
+    run_until(cluster, is_over)
     wanted = limit if leads else 2 * limit
     assert (wanted if background else 0) <= max(seen) < wanted + (4 * size if leads else limit)
     assert write_back.behind_us > SECOND_US

@@ -20,7 +20,7 @@ from partitions.testing.broker import SimBroker
 from partitions.testing.copies import settle
 from tests.partitions.kit import batch_of
 from tests.partitions.ops.strict import Family, parse
-from tests.partitions.sim.test_offline import BATCHES, SECOND_US, TOPIC, leader_of, started
+from tests.partitions.sim.topic_kit import BATCHES, SECOND_US, TOPIC, leader_of, started
 
 NOBODY = ConnectionStatistics(*len(ConnectionStatistics._fields) * [0])
 

@@ -7,7 +7,7 @@ from typing import Any
 from partitions import wire
 from partitions.errors import ErrorCode
 from partitions.testing import SimCluster
-from tests.partitions.sim.test_offline import ask
+from tests.partitions.sim.topic_kit import ask
 
 EVERYBODY = "ANONYMOUS"
 SETTLE_US = 1_000_000

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from typing import Any
 
 import pytest
@@ -20,11 +19,12 @@ from raftlog.core import members_of
 from raftlog.engine import snapshot_transfer
 from raftlog.types import ReplicaId
 from tests.partitions.kit import batch_of
+from tests.partitions.sim.reassignment_kit import STEP_US, TOPIC, read, settled
 from tests.partitions.sim.test_compacted_followers import compact_on, write
 from tests.partitions.sim.test_draining import drain
-from tests.partitions.sim.test_offline import SMALL
-from tests.partitions.sim.test_reassignment import STEP_US, TOPIC, read, settled
+from tests.partitions.sim.topic_kit import SMALL
 from tests.partitions.wire.bodies import classes_of
+from tests.waiting import sleep_until
 
 SECOND_US = 1_000_000
 
@@ -57,13 +57,6 @@ def leader(cluster: SimCluster) -> int:
     return 0 if found is None else found.node
 
 
-async def until(cluster: SimCluster, condition: Callable[[], object], limit_s: int = 60) -> None:
-    give_up = cluster.reactor.now_us() + limit_s * SECOND_US
-    while not condition():
-        assert cluster.reactor.now_us() < give_up, "never"
-        await cluster.sleep(STEP_US)
-
-
 async def led_by(cluster: SimCluster, node: int) -> None:
     """Hand the leadership over to `node`."""
     while leader(cluster) != node:
@@ -83,12 +76,14 @@ def test_a_leader_with_old_metadata_moves_nothing_to_replicas_that_will_be_delet
         cluster.cut_link(1, 3)  # so that the move does not begin yet
         await cluster.sleep(SECOND_US)
         await client.reassign(TOPIC, 0, [3])
-        await until(cluster, lambda: all(partition(cluster, n).former for n in cluster.brokers))
+        await sleep_until(
+            cluster, lambda: all(partition(cluster, n).former for n in cluster.brokers)
+        )
         for node in (2, 3):
             for voter in (5, 6, 7):
                 cluster.cut_link(node, voter)
         await client.reassign(TOPIC, 0, None)
-        await until(cluster, lambda: not partition(cluster, 1).former)
+        await sleep_until(cluster, lambda: not partition(cluster, 1).former)
         await led_by(cluster, 2)
         await cluster.sleep(2 * SECOND_US)
         await client.produce(TOPIC, 0, batch_of(b"acknowledged"))
@@ -134,10 +129,10 @@ def test_an_initial_voter_that_came_late_survives_a_restart_and_votes(killed: st
         await client.create_topic(TOPIC, 1, 4)
         await client.produce(TOPIC, 0, batch_of(b"1"))
         await client.reassign(TOPIC, 0, [1, 2, 3])
-        await until(cluster, lambda: partition(cluster, 1).settled_term)
+        await sleep_until(cluster, lambda: partition(cluster, 1).settled_term)
         cluster.brokers[3].start()
-        await until(cluster, lambda: 3 in cluster.replicas(TOPIC, 0))
-        await until(cluster, lambda: cluster.replicas(TOPIC, 0)[3].high_watermark == 1)
+        await sleep_until(cluster, lambda: 3 in cluster.replicas(TOPIC, 0))
+        await sleep_until(cluster, lambda: cluster.replicas(TOPIC, 0)[3].high_watermark == 1)
         await cluster.sleep(SECOND_US)
         broker = cluster.brokers[3 if killed == "itself" else leader(cluster)]
         broker.kill()
@@ -156,14 +151,14 @@ def test_a_removed_broker_that_is_alive_registers_again() -> None:
 
     async def story() -> None:
         cluster.cut_off(4)
-        await until(cluster, lambda: image().brokers[4].fenced)
+        await sleep_until(cluster, lambda: image().brokers[4].fenced)
         replies: list[Any] = []
         controller = cluster.brokers[5].broker.control.access
         controller.call(REMOVE_BROKER, {"items": [{"node": 4}]}, replies.append)
-        await until(cluster, lambda: replies)
+        await sleep_until(cluster, lambda: replies)
         assert 4 not in image().brokers
         cluster.heal()
-        await until(cluster, lambda: 4 in image().brokers)
+        await sleep_until(cluster, lambda: 4 in image().brokers)
 
     cluster.run(story())
 

@@ -13,7 +13,7 @@ from partitions.storage.snapshot_manifest import MANIFEST_NAME
 from partitions.storage.tables.catalog import CATALOG_NAME
 from partitions.storage.tables.pages import salvage
 from partitions.testing import SimCluster
-from tests.partitions.sim.test_dynamic_settings import BROKER, succeed
+from tests.partitions.sim.settings_kit import BROKER, succeed
 from tests.partitions.sim.test_times import wait
 
 RATE = "log.scrub.bytes.per.second"

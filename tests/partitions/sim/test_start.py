@@ -12,7 +12,7 @@ from metadata.cluster.codec import encode_entry
 from metadata.cluster.records import ConfigResourceType, ConfigSet
 from partitions.testing import SimCluster
 from tests.partitions.replicas.test_returning import denied
-from tests.partitions.sim.test_dynamic_settings import BROKER, TOPIC, succeed
+from tests.partitions.sim.settings_kit import BROKER, TOPIC, succeed
 from tests.partitions.storage.kit import batch
 
 pytestmark = pytest.mark.sim

@@ -15,7 +15,7 @@ from partitions.storage.log import partition_log
 from partitions.storage.states import expiry
 from partitions.testing import SimCluster
 from partitions.testing.timestamps import Timestamps
-from tests.partitions.sim.test_dynamic_settings import TOPIC, succeed
+from tests.partitions.sim.settings_kit import TOPIC, succeed
 from tests.soak import first
 
 SECOND_US = 1_000_000

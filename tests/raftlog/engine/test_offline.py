@@ -15,8 +15,8 @@ from raftlog.types import EntryKind, HardState
 from raftlog.wal.segment_contents import SegmentContents
 from raftlog.wal.state import WalSegment
 from raftlog.wal.wal import Wal
+from tests.raftlog.engine.kit import Writer
 from tests.raftlog.engine.rig import Node, Rig
-from tests.raftlog.engine.test_engine import Writer
 
 PATCH = pytest.MonkeyPatch
 

@@ -9,8 +9,8 @@ from raftlog.engine import Outcome
 from raftlog.engine.reconfiguration import Reconfiguration
 from raftlog.errors import ChangeRefused, GroupOffline, Misconfigured, NotLeader
 from raftlog.types import EntryKind, ReplicaId
+from tests.raftlog.engine.kit import Writer
 from tests.raftlog.engine.rig import Rig
-from tests.raftlog.engine.test_engine import Writer
 
 STRANGER = ReplicaId(9, bytes(16))
 

@@ -10,8 +10,8 @@ from raftlog.engine import Outcome
 from raftlog.engine.network import links, peer
 from raftlog.ready import Ready, SoftState
 from raftlog.types import EntryKind, Role
+from tests.raftlog.engine.kit import Writer, everywhere
 from tests.raftlog.engine.rig import TIMING, Node, Rig
-from tests.raftlog.engine.test_engine import Writer, everywhere
 
 
 @pytest.mark.parametrize("after_us", [0, 50, 150, 300, 600, 2000])

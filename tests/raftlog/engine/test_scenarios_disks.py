@@ -11,8 +11,8 @@ import pytest
 
 from raftlog.errors import CorruptLog
 from raftlog.types import Role
+from tests.raftlog.engine.kit import Writer, everywhere
 from tests.raftlog.engine.rig import TIMING, Node, Rig
-from tests.raftlog.engine.test_engine import Writer, everywhere
 
 
 def filled(rig: Rig, amount: int = 20) -> Writer:

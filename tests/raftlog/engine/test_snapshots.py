@@ -8,8 +8,8 @@ from raftlog.engine import snapshot_transfer
 from raftlog.errors import PeerFault
 from raftlog.testing.disk import PowerCut
 from raftlog.types import EntryKind
+from tests.raftlog.engine.kit import Writer, everywhere
 from tests.raftlog.engine.rig import Node, Rig
-from tests.raftlog.engine.test_engine import Writer, everywhere
 
 EVERY = 50
 

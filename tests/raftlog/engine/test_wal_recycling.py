@@ -12,8 +12,8 @@ from raftlog.engine import wal_recycling
 from raftlog.testing.disk import VirtualFile
 from raftlog.types import Buffer, EntryKind
 from raftlog.wal.wal import Wal
+from tests.raftlog.engine.kit import Writer
 from tests.raftlog.engine.rig import Rig
-from tests.raftlog.engine.test_engine import Writer
 from tests.raftlog.engine.test_offline import roll
 
 WAL_SEGMENT_BYTES = 1 << 16

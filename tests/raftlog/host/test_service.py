@@ -32,6 +32,7 @@ from raftlog import (
 from raftlog.disk import OsFileSystem, Voter, read_properties
 from raftlog.disk.fs import OsFile
 from raftlog.host import RaftHost, Replicated, format_directory, format_quorum
+from tests.waiting import until
 
 GROUP = 1
 PATIENCE_S = 30.0
@@ -145,11 +146,6 @@ async def followers_name_the_leader(nodes: list[Node], ask: Callable[[Node], Any
         await trio.sleep(POLL_S)
 
 
-async def until_true(look: Callable[[], bool]) -> None:
-    while not look():  # noqa: ASYNC110  # no event says what a node has applied
-        await trio.sleep(POLL_S)
-
-
 async def test_one_node_alone_serves_and_remembers(tmp_path: Path) -> None:
     base = format_nodes(tmp_path / "data", 1)
     for start in range(3):
@@ -180,7 +176,7 @@ async def test_a_new_node_learns_then_votes_and_can_carry_the_group(tmp_path: Pa
         members = [*(node for node in nodes if node is not gone), joining]
         await become(members, tuple(node.host.me for node in members))
         await ones.add(members)
-        await until_true(lambda: joining.machine.total >= ones.acknowledged)
+        await until(lambda: joining.machine.total >= ones.acknowledged)
         assert ones.allows(joining.machine.total)
         await followers_name_the_leader(members, lambda node: node.group.propose(b"0"))
         await followers_name_the_leader(members, lambda node: node.group.read())
@@ -203,7 +199,7 @@ async def interrupted(nodes: list[Node]) -> type[Exception] | None:
         others = [node for node in nodes if node is not leader]
         for other in others:
             other.host.stop()
-        await until_true(lambda: all(node.group.replica.offline_reason for node in others))
+        await until(lambda: all(node.group.replica.offline_reason for node in others))
         async with trio.open_nursery() as asking:
             asking.start_soon(propose, leader)
             await trio.testing.wait_all_tasks_blocked()

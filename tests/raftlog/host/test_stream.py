@@ -14,6 +14,7 @@ import trio.testing
 
 from raftlog.host import stream as stream_module
 from raftlog.host.stream import RECEIVE_BYTES, Stream
+from tests.waiting import until
 
 _SIZE = Struct(">I")
 LIMIT = 64 * 1024 * 1024
@@ -47,12 +48,6 @@ class Frames:
             self.budget -= 1
             at += 4 + size
         return at, 0
-
-
-async def until(condition: Callable[[], bool]) -> None:
-    with trio.fail_after(10):
-        while not condition():  # noqa: ASYNC110 - the condition is another task's list
-            await trio.sleep(0.001)
 
 
 def pair() -> tuple[Frames, Stream, socket.socket]:

@@ -20,7 +20,8 @@ from raftlog.errors import PeerFault
 from raftlog.host.stream import RECEIVE_BYTES, Stream
 from raftlog.host.tls_session import HANDSHAKE_BYTES_MAX, RECORD_BYTES, NotTls, TlsSession
 from raftlog.host.tls_socket import HANDSHAKE_S, TlsSocket
-from tests.raftlog.host.test_stream import Frames, frame, until
+from tests.raftlog.host.test_stream import Frames, frame
+from tests.waiting import until
 
 AUTHORITY = trustme.CA()
 CERTIFICATE = AUTHORITY.issue_cert("broker.example")

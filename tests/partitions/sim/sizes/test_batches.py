@@ -42,7 +42,8 @@ from raftlog.engine import references, snapshot_transfer, wal_sync
 from raftlog.engine.pacing import log_reads
 from raftlog.wal import format as wal_format
 from raftlog.wal import replay, scan
-from tests.partitions.sim.test_large_data import run, until
+from tests.partitions.sim.test_large_data import run
+from tests.waiting import run_until
 
 pytestmark = pytest.mark.sim
 
@@ -211,9 +212,9 @@ class Walk:
         run(self.cluster, 1.5)
         self.cluster.run(self.write([200]))
         if self.kind == "compacted":
-            until(self.cluster, lambda: self.leader().log.snapshot().position.offset >= end)
+            run_until(self.cluster, lambda: self.leader().log.snapshot().position.offset >= end)
         elif self.kind == "tiered":
-            until(self.cluster, lambda: self.leader().local_start_offset >= end)
+            run_until(self.cluster, lambda: self.leader().local_start_offset >= end)
 
     def settle(self):
         self.cluster.run(settle(self.cluster, TOPIC, 1))

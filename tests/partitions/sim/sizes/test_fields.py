@@ -16,7 +16,8 @@ from raftlog.types import EntryKind
 from tests.partitions.kit import batch_of
 from tests.partitions.sim.sizes import stories
 from tests.partitions.sim.sizes.stories import STORIES, TOPIC, Teller, everything
-from tests.partitions.sim.test_large_data import run, until
+from tests.partitions.sim.test_large_data import run
+from tests.waiting import run_until
 
 pytestmark = pytest.mark.sim
 
@@ -148,7 +149,7 @@ def commit_unchecked(cluster, records):
     metadata = cluster.brokers[1].broker.metadata
     entry = metadata.group.propose(EntryKind.DATA, 1, encode_entry(records))
     replicas = [each.broker.metadata for each in cluster.running()]
-    until(cluster, lambda: all(each.applied >= entry.index for each in replicas))
+    run_until(cluster, lambda: all(each.applied >= entry.index for each in replicas))
 
 
 def test_many_long_user_names_are_saved_and_reach_a_new_broker():
@@ -160,7 +161,7 @@ def test_many_long_user_names_are_saved_and_reach_a_new_broker():
         names = [f"{number:01000d}" for number in range(first, first + 700)]
         commit_unchecked(cluster, [ScramCredentialSet(name, 2, keys) for name in names])
     metadata = cluster.brokers[1].broker.metadata
-    until(cluster, lambda: metadata.log.snapshot_size() > ENTRY_BYTES_MAX)
+    run_until(cluster, lambda: metadata.log.snapshot_size() > ENTRY_BYTES_MAX)
     restart(cluster)
     assert cluster.brokers[2].broker.metadata.log.snapshot_size() > ENTRY_BYTES_MAX
     restart(cluster)

@@ -12,7 +12,8 @@ from partitions.api import VERSIONS
 from partitions.client import ANY, ClientError, TopicPartition, compaction, tiering
 from partitions.records import Record, build_batch
 from raftlog.testing.reactor import EPOCH_MS
-from tests.partitions.tools.admin.test_tiering import SETTINGS, TIERED, batch, until
+from tests.partitions.tools.admin.test_tiering import SETTINGS, TIERED, batch
+from tests.waiting import run_until
 
 pytestmark = pytest.mark.parametrize("simulated", [SETTINGS], indirect=True, ids=[""])
 
@@ -35,9 +36,9 @@ def test_both_ways_tell_the_same_about_tiers(simulated, monkeypatch):
     for number in range(4):
         simulated.run(client.produce("t", 0, batch(number)))
     ((node, replica),) = simulated.replicas("t", 0).items()
-    until(simulated, lambda: replica.tiered_end_offset == 3)
+    run_until(simulated, lambda: replica.tiered_end_offset == 3)
     later_us = simulated.reactor.now_us() + 1_000_000  # the manifest follows the segments
-    until(simulated, lambda: simulated.reactor.now_us() > later_us)
+    run_until(simulated, lambda: simulated.reactor.now_us() > later_us)
 
     async def told(client):
         (cluster,) = await tiering.folders(client)
@@ -67,4 +68,4 @@ def test_compaction_is_requested_and_watched_without_an_admin_port(quorate, simu
     assert row["compacted"] and (row["dirty_ratio"], row["error"]) == (0, None)
     (replica,) = simulated.replicas("t", 0).values()
     later_ms = simulated.run(compaction.request(as_earlier_release(simulated, monkeypatch), "t"))
-    until(simulated, lambda: replica.config.compaction_requested_ms == later_ms)
+    run_until(simulated, lambda: replica.config.compaction_requested_ms == later_ms)

@@ -22,20 +22,13 @@ from partitions.testing.tiering import folder_of
 from partitions.tools.admin.tiering import restoring
 from partitions.tools.security.acls import AUTHORIZER, STANDARD
 from raftlog.testing.reactor import EPOCH_MS
+from tests.waiting import run_until
 
 SETTINGS = {"remote.log.storage.url": "s3://b", "remote.log.manager.task.interval.ms": "200"}
 SETTINGS["remote.log.storage.secret.key"] = "sesame"
 TIERED = {"remote.storage.enable": "true", "segment.bytes": "1024", "retention.ms": "-1"}
 RECORDS, FIRST = 20, 3
 pytestmark = pytest.mark.parametrize("simulated", [SETTINGS], indirect=True, ids=[""])
-
-
-def until(cluster, condition):
-    async def wait():
-        while not condition():
-            await cluster.sleep(50_000)
-
-    cluster.run(wait())
 
 
 def batch(number, **fields):
@@ -54,7 +47,7 @@ def lost_cluster(name, batch=batch, own=TIERED, settings=SETTINGS):
     for number in range(RECORDS + 1):
         cluster.run(client.produce("t", 0, batch(number)))
     cluster.run(client.delete_records("t", 0, FIRST))
-    until(cluster, lambda: cluster.replicas("t", 0)[1].tiered_end_offset == RECORDS)
+    run_until(cluster, lambda: cluster.replicas("t", 0)[1].tiered_end_offset == RECORDS)
     cluster.reactor.run_until(lambda: False, limit_us=cluster.reactor.now_us() + 1_000_000)
     return cluster.world.bucket.objects
 
@@ -219,7 +212,7 @@ def allow_only(cluster, acl):
     replies = []
     controller = cluster.brokers[1].broker.control.access
     controller.call(CREATE_ACLS, {"items": [{"acl": list(acl)}]}, replies.append)
-    until(cluster, lambda: replies)
+    run_until(cluster, lambda: replies)
 
 
 def test_too_many_partitions_are_refused_with_the_limit(quorate, simulated, monkeypatch, ask):
@@ -241,7 +234,9 @@ def test_describe_says_that_uploads_wait_for_a_transaction(quorate, simulated):
     simulated.run(client.produce("t", 0, batch(1)))
     assert "the transaction that is open since offset 0" in quorate("topic", "describe", "t").err
     simulated.run(producer.end(commits=True))
-    until(simulated, lambda: any(r.tiered_end_offset for r in simulated.replicas("t", 0).values()))
+    run_until(
+        simulated, lambda: any(r.tiered_end_offset for r in simulated.replicas("t", 0).values())
+    )
     assert not quorate("topic", "describe", "t").err
 
 
@@ -253,7 +248,7 @@ def test_a_stop_is_described_and_ends_after_a_preview_and_a_restore(ask, quorate
     for each in simulated.running():
         each.kill()
     simulated.start()
-    until(simulated, lambda: f"{folder}/keep-0" in objects)
+    run_until(simulated, lambda: f"{folder}/keep-0" in objects)
     said = quorate("topic", "describe", "u").err
     assert f"offsets {FIRST} to {RECORDS - 1}" in said and "topic resume u --dry-run" in said
     assert quorate("topic", "resume", "u").code == ExitCode.USAGE
@@ -262,7 +257,7 @@ def test_a_stop_is_described_and_ends_after_a_preview_and_a_restore(ask, quorate
     assert f"topic restore {folder} --as" in quorate("topic", "resume", "u", "--dry-run").err
     ask(f"topic restore {folder} --as saved")
     assert [row["state"] for row in ask("topic resume u --discard")] == ["resumed"]
-    until(simulated, lambda: sum(key.startswith(folder) for key in objects) == 2)
+    run_until(simulated, lambda: sum(key.startswith(folder) for key in objects) == 2)
     assert ask("topic resume u --discard") == []
     assert read(simulated, "saved", FIRST, RECORDS) == [(n, n) for n in range(FIRST, RECORDS)]
 
@@ -322,7 +317,9 @@ def test_a_cluster_that_is_not_the_owner_discards_nothing_until_it_takes_over(
     for each in simulated.running():
         each.kill()
     simulated.start()
-    until(simulated, lambda: all(b.broker.upkeep.tiering.problem() for b in simulated.running()))
+    run_until(
+        simulated, lambda: all(b.broker.upkeep.tiering.problem() for b in simulated.running())
+    )
     ask("topic delete gone")
     assert "does not own its objects" in quorate("topic", "describe", "u").err
     for option in ("--dry-run", "--discard"):
@@ -336,7 +333,7 @@ def test_a_cluster_that_is_not_the_owner_discards_nothing_until_it_takes_over(
     assert (planned["owner"], planned["deleted_topics"]) == (False, ["gone"])
     assert max(key for key in bucket.objects if "/owner/" in key) == other
     assert ask("cluster take-over")["taken_over"]
-    until(
+    run_until(
         simulated, lambda: not any(b.broker.upkeep.tiering.problem() for b in simulated.running())
     )
     again = ask("cluster take-over")

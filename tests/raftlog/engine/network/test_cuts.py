@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from raftlog.types import EntryKind
+from tests.raftlog.engine.kit import Writer, everywhere
 from tests.raftlog.engine.rig import Node, Rig
-from tests.raftlog.engine.test_engine import Writer, everywhere
 
 SLOW_US = 40_000
 
