@@ -129,7 +129,7 @@ class Tour:
 
 
 def files(tour: Tour) -> None:
-    unpack(RELEASES[-1].commit, tour.folder)
+    unpack("b8ee0338", tour.folder)  # The record has its producer ids, which are keys in the dump.
     tour.address("nobody")
     tour.run("""
         log dump {here}/broker --records; meta recover -d {here}/broker;

@@ -25,7 +25,7 @@ from raftlog.testing.disk import PowerCut
 from raftlog.types import EntryKind
 from tests.partitions.storage.kit import PATH, TINY, random_step, states_of, trim
 from tests.partitions.storage.test_log import fresh
-from tests.releases import last_release
+from tests.releases import released_code
 
 PRODUCERS = 1000
 
@@ -347,7 +347,7 @@ print(json.dumps(found))
 """
 
 
-def test_the_last_release_opens_truncates_and_trims_segments_without_tables(tmp_path, monkeypatch):
+def test_release_0_5_opens_truncates_and_trims_segments_without_tables(tmp_path, monkeypatch):
     model = fresh(2, LogConfig())
     for producer in range(10):
         all_tables_are_large(monkeypatch, 0 if producer == 5 else 1000)
@@ -362,7 +362,8 @@ def test_the_last_release_opens_truncates_and_trims_segments_without_tables(tmp_
         (tmp_path / PATH / name).write_bytes(file.pread(file.size(), 0))
     position, detail = model.checkpoint.position, model.checkpoint.detail
     argument = json.dumps([str(tmp_path), PATH, position, detail.hex()])
-    command, code = [sys.executable, "-c", RELEASED, argument], last_release(tmp_path / "code")
+    command = [sys.executable, "-c", RELEASED, argument]
+    code = released_code("b8ee0338", tmp_path / "code")  # the last that trims without a check
     printed = subprocess.check_output(command, cwd=code, text=True, timeout=300)
     wanted = [states_of(model.entries[:end], model.config)[0].producers for end in (10, 8, 4)]
     assert printed.strip() == json.dumps([sorted(each.written().items()) for each in wanted])
