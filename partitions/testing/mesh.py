@@ -7,6 +7,7 @@ breaks both are closed.
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from functools import partial
 from typing import Protocol
@@ -96,6 +97,7 @@ class SimMesh:
         self._voters = voters
         self._address = address
         self._links: dict[int, _Link] = {}
+        self._on_drained: Callable[[int], None] = lambda node: None
         self._dialled: dict[int, None] = {}
         self.refused: dict[int, str] = {}
         """By node, the reason for the latest refusal of a handshake."""
@@ -134,6 +136,13 @@ class SimMesh:
         self._world.send(stream, b"".join(buffers))
         if stream.in_flight > UNDELIVERED_MAX:
             self._take_down(link)
+
+    def unsent_bytes(self, node: int) -> int:
+        link = self._links.get(node)
+        return link.connections[BULK][0].unsent_bytes if link is not None and link.up else 0
+
+    def report_drained(self, callback: Callable[[int], None]) -> None:
+        self._on_drained = callback
 
     def disconnect(self, node: int) -> None:
         """Close both connections to `node`."""
@@ -257,6 +266,8 @@ class SimMesh:
         self.identities.accepted(theirs)
         stream.on_item = partial(self._received, link, theirs.connection_kind, FrameSplitter())
         stream.on_closed = partial(self._closed, link, stream)
+        if theirs.connection_kind == BULK:
+            stream.on_drained = partial(self._on_drained, node)
         if len(link.connections) == len(CONNECTION_KINDS):
             link.up = True
             self._world.note(self._address, "peer-up", node)

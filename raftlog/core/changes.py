@@ -105,14 +105,18 @@ def caught_up(replica: RaftReplica, progress: Progress) -> bool:
     it at once. All committed entries that it lacks must already be in flight, which also bounds
     their bytes. It must have an entry of the current term too: a snapshot may be older than that,
     and a newly added replica with no later entry refuses every vote (`RaftReplica.is_joining`).
+
+    On a full link, the newest entries always wait for their turn. They count as in flight if the
+    last turn sent all there was, or a move would not end before the writes do.
     """
     leader, lag = replica.state, replica.log.commit - progress.match
+    fits = lag * replica.entry_bytes <= replica.timing.max_inflight_bytes
     return (
         type(leader) is RaftLeader
         and progress.match >= leader.first_index
         and progress.state is ProgressState.REPLICATE
         and lag <= replica.timing.max_inflight_messages
-        and progress.next > replica.log.commit
+        and (progress.next > replica.log.commit or (progress.queued and progress.sent_all and fits))
         and not heartbeats.silent(replica, progress)
     )
 

@@ -160,8 +160,11 @@ def _needs_heartbeat(replica: RaftReplica, leader: RaftLeader, progress: Progres
 
 def _is_flowing(replica: RaftReplica, progress: Progress) -> bool:
     """Return whether a Raft heartbeat to the follower would add nothing: replication to it is
-    making progress, and it gets the commit index with the heartbeat that the two nodes share."""
-    return (
+    making progress, and it gets the commit index with the heartbeat that the two nodes share.
+
+    Nor does a covered follower need one while the group waits for a full link.
+    """
+    return (progress.queued and progress.covered) or (
         progress.delegated
         and progress.state is ProgressState.REPLICATE
         and replica.now_us - progress.progress_us < replica.timing.heartbeat_us

@@ -23,6 +23,7 @@ from raftlog.core.membership import voters_of
 from raftlog.core.progress import Progress
 from raftlog.core.replica import RaftReplica, Write
 from raftlog.core.roles import Candidate, Follower, RaftLeader, RoleEvent
+from raftlog.core.send_budget import SendBudget
 from raftlog.core.throttle import ReplicationThrottle
 from raftlog.core.timing import Randrange, Timing
 from raftlog.errors import PeerFault, RaftError
@@ -139,6 +140,10 @@ class Node:
         it is a learner itself."""
         self._replica.outbound = outbound
         self._replica.inbound = inbound
+
+    def share_budgets(self, budgets: dict[int, SendBudget]) -> None:
+        """Set the peers' send budgets, by node id. The caller gives the turns: see `take_turn`."""
+        self._replica.budgets = budgets
 
     # -- events
 
@@ -285,6 +290,20 @@ class Node:
             replication.resume(replica, state, state.peers[follower])
         elif type(state) is Follower and follower is None:
             following.resume(replica, state)
+
+    def take_turn(self, now_us: int, follower: ReplicaId) -> bool:
+        """Send `follower` what has waited for its send budget. An outdated call is harmless.
+
+        Return False if the entries must first be read from the disk.
+        """
+        replica = self._replica
+        replica.now_us = max(replica.now_us, now_us)
+        state = replica.state
+        if type(state) is not RaftLeader or follower not in state.peers:
+            return True
+        progress = state.peers[follower]
+        replication.take_turn(replica, state, progress)
+        return not progress.paused
 
     def repeat_commit(self) -> None:
         """Make the next `Ready` (batch of Raft output) report the commit index again, because the

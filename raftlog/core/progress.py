@@ -27,14 +27,13 @@ next=11, and pipelining begins.
 from __future__ import annotations
 
 from enum import IntEnum
+from typing import Final
 
 from raftlog.core.timing import Timing
-from raftlog.types import ReplicaId
+from raftlog.types import ReplicaId, SnapshotMeta
 
-SMALL_PROBE_BYTES = 4096
-"""A probe is the single append with which a leader looks for the index where a follower's log
-matches its own. One with at most this much payload is sent again when its reply is overdue. After a
-larger probe the leader sends an empty append instead, because the probe may only be slow."""
+CHECK_DELAY_MAX_US: Final = 2_000_000
+"""The longest that late replies to earlier checks can put off the next one."""
 
 
 class ProgressState(IntEnum):
@@ -59,8 +58,11 @@ class Progress:
         "beat_us",
         "beats",
         "caught_up_us",
+        "check_from_us",
+        "checked_us",
         "covered",
         "delegated",
+        "has_read",
         "heard_us",
         "inflight",
         "inflight_bytes",
@@ -71,10 +73,13 @@ class Progress:
         "probe_end",
         "probe_sent",
         "progress_us",
+        "queued",
         "read_round",
         "replica",
+        "sent_all",
         "snapshot_cursor",
         "snapshot_index",
+        "snapshot_sent",
         "state",
         "target",
         "target_us",
@@ -95,9 +100,18 @@ class Progress:
         """True while the leader waits for the reply to a probe (a single append that looks for the
         index where the follower's log matches), and so may send no second one."""
         self.probe_end = 0
-        """The unanswered probe (a single append that looks for where the follower's log matches)
-        ends at this index. It is 0 if no probe is in flight, or if the probe is no larger than
-        `SMALL_PROBE_BYTES`."""
+        """The last index of the unanswered probe; 0 if there is none."""
+        self.checked_us = -1
+        """When the wait for a reply began, once the leader has checked on it with an empty message;
+        otherwise -1. Only after a check can a reply show that a probe or a chunk is lost."""
+        self.check_from_us = 0
+        """When the replies to the checks of earlier data should all have arrived."""
+        self.queued = False
+        """True while the group waits for the send budget of the follower's node."""
+        self.sent_all = False
+        """True if the last append had all entries that were committed when it was sent."""
+        self.has_read = False
+        """True from the end of a disk read until the leader tries to send what was read."""
         self.paused = False
         """True while the follower's next entries are being read from the leader's disk."""
         self.inflight: list[tuple[int, int]] = []
@@ -145,6 +159,8 @@ class Progress:
         self.snapshot_cursor = 0
         """While the follower is being sent a snapshot, it expects the chunk that starts at this
         byte position."""
+        self.snapshot_sent: SnapshotMeta | None = None
+        """The snapshot of the chunk in flight; None while the next chunk has not been sent."""
         self.asked_us = 0
         """At this time the leader last sent the follower a snapshot chunk, or requested one from
         the disk for it."""
@@ -162,14 +178,30 @@ class Progress:
         """Record that an append with `size` bytes of payload, ending at `last_index`, was sent."""
         if self.state is ProgressState.PROBE:
             self.probe_sent = True
-            self.probe_end = last_index if size > SMALL_PROBE_BYTES else 0
+            self.probe_end = last_index
             self.progress_us = now_us
+            self.restart_checks(now_us)
             return
         if not self.inflight:
             self.progress_us = now_us
         self.next = last_index + 1
         self.inflight.append((last_index, size))
         self.inflight_bytes += size
+
+    def checked(self, since_us: int) -> None:
+        """Record that an empty message asks for the reply that is awaited since `since_us`."""
+        if self.checked_us < 0:
+            self.checked_us = since_us
+
+    def restart_checks(self, now_us: int) -> None:
+        """Keep replies to earlier checks from counting for the probe or chunk that is sent now.
+
+        Replies do not say which check they answer. But they trail the first one by at most as long
+        as that one took, so the next check waits for that long.
+        """
+        if self.checked_us >= 0:
+            self.check_from_us = now_us + min(now_us - self.checked_us, CHECK_DELAY_MAX_US)
+        self.checked_us = -1
 
     def acked(self, index: int, commit: int, now_us: int) -> bool:
         """Record the follower's ack of `index`, and return whether it raised `match`.
@@ -183,6 +215,7 @@ class Progress:
         news = index > self.match
         if news:
             self.match = index
+            self.checked_us, self.check_from_us = -1, 0
             self.progress_us = now_us
             if self.next <= index:
                 self.next = index + 1
@@ -207,6 +240,7 @@ class Progress:
         self._enter(ProgressState.SNAPSHOT, self.next)
         self.snapshot_index = 0
         self.snapshot_cursor = 0
+        self.snapshot_sent = None
 
     def settled(self, last_index: int, commit: int) -> bool:
         """Return whether the follower has acknowledged the leader's whole log, which ends at

@@ -23,7 +23,9 @@ from dataclasses import dataclass
 
 from raftlog.core.log import RaftLog
 from raftlog.core.membership import RaftMembership, voters_of
+from raftlog.core.progress import Progress
 from raftlog.core.roles import Candidate, Follower, RaftLeader, RoleEvent, next_role
+from raftlog.core.send_budget import SendBudget
 from raftlog.core.throttle import ReplicationThrottle
 from raftlog.core.timing import Randrange, Timing
 from raftlog.errors import CorruptLog, WouldBlock
@@ -58,7 +60,9 @@ class RaftReplica:
     directly."""
 
     __slots__ = (
+        "budgets",
         "confirmed",
+        "entry_bytes",
         "group",
         "hard_dirty",
         "hard_number",
@@ -149,6 +153,10 @@ class RaftReplica:
         self.inbound: ReplicationThrottle | None = None
         """The limits on the data sent to learners, and received as a learner. All groups of a node
         share them."""
+        self.budgets: dict[int, SendBudget] = {}
+        """The peers' send budgets by node id, which all groups of a node share."""
+        self.entry_bytes = 16 * 1024
+        """A moving average of the entries sent, to estimate an append without reading it."""
         self.pledge()
 
     @property
@@ -199,6 +207,15 @@ class RaftReplica:
             self.outbox.append((to, message))
         elif len(self.held) < MAX_HELD_MESSAGES:
             self.held.append((to, message))
+
+    def link_admits(self, progress: Progress, size: int = 0) -> bool:
+        """Take `size` bytes of the follower's send budget, or wait for a turn and return False."""
+        budget = self.budgets.get(progress.replica.node)
+        if budget is not None:
+            if not budget.admits(self.group, progress, size):
+                return False
+            budget.used_bytes += size
+        return True
 
     def release_held(self) -> None:
         """Queue for sending the messages that had to wait until the current term and vote were

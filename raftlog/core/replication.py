@@ -9,8 +9,9 @@ See the Raft paper, 5.3 and 5.4.2.
 - A reply counts only in its own term. A rejection at or below `match` is stale.
 - Heartbeat replies reveal lost appends. A follower that answers heartbeats but has not acked for an
   interval gets an empty append at the end of the entries sent to it. If it lacks entries, it
-  rejects that append and reports where its log ends. Large appends are only sent again after a
-  rejection: they may just be slow, and copies would make them slower.
+  rejects that append and reports where its log ends. Data is only sent again after a rejection: it
+  may just be slow, and copies would make it slower.
+- Every append, also an empty one, waits while the link to the follower is full (`send_budget`).
 - A follower whose entries are not in memory is paused until they have been read. Nothing is kept
   of the attempt, because the log may be compacted or the follower's position may change meanwhile.
 """
@@ -124,22 +125,21 @@ def _feed(
     while progress.next <= log.last_index and progress.may_send(timing) and not progress.paused:
         if limit is not None and not limit.allows(replica.now_us, progress):
             break  # until the next heartbeat
-        item = built.get(progress.next)
+        budget = replica.budgets.get(progress.replica.node)
+        expected = (log.last_index + 1 - progress.next) * replica.entry_bytes
+        if budget is not None and not budget.admits(replica.group, progress, expected):
+            break
+        item = built.get(progress.next) or _build(replica, progress)
         if item is None:
-            try:
-                item = _build(replica, progress.next)
-            except WouldBlock as error:
-                progress.paused = True
-                replica.paused += (PausedRead(progress.replica, error),)
-                break
-            if item is None:
-                snapshots.begin(replica, progress)
-                return
-            built[progress.next] = item
+            break
+        built[progress.next] = item
         request, size = item
         last = request.prev_index + len(request.entries)
         replica.send(progress.replica, request)
         progress.sent(last, size, replica.now_us)
+        progress.sent_all = last >= log.commit
+        if budget is not None:
+            budget.used_bytes += size
         if progress.match >= log.commit:
             progress.caught_up_us = replica.now_us
         if limit is not None:
@@ -154,25 +154,45 @@ def _feed(
 def resume(replica: RaftReplica, leader: RaftLeader, progress: Progress) -> None:
     """Continue to replicate to a follower, now that the entries or the snapshot chunk that it needs
     have been read from the disk."""
-    progress.paused = False
+    progress.paused, progress.has_read = False, True
     if progress.state is ProgressState.SNAPSHOT:
         snapshots.ask(replica, progress)
     else:
         leader.send_due = True
 
 
-def _build(replica: RaftReplica, low: int) -> tuple[AppendRequest, int] | None:
-    """Return the append that starts at index `low` and its payload bytes, or None if that entry is
-    compacted."""
-    log = replica.log
+def take_turn(replica: RaftReplica, leader: RaftLeader, progress: Progress) -> None:
+    """Send a follower the message that has waited for the link."""
+    progress.queued = False
+    if progress.state is ProgressState.SNAPSHOT:
+        snapshots.ask(replica, progress)
+        return
+    before = progress.next
+    _feed(replica, leader, progress, {})
+    if progress.next == before:
+        _check_overdue(replica, leader, progress)
+
+
+def _build(replica: RaftReplica, progress: Progress) -> tuple[AppendRequest, int] | None:
+    """Return the follower's next append and its payload bytes.
+
+    Return None instead after pausing the follower for a disk read, or starting its snapshot.
+    """
+    log, low = replica.log, progress.next
     try:
         previous_term = log.term(low - 1)
         entries = log.entries(low, replica.timing.max_append_bytes)
+    except WouldBlock as error:
+        progress.paused = True
+        replica.paused += (PausedRead(progress.replica, error),)
+        return None
     except Compacted:
+        snapshots.begin(replica, progress)
         return None
     size = 0
     for entry in entries:
         size += len(entry.payload)
+    replica.entry_bytes = (replica.entry_bytes + size // (entries[-1].index + 1 - low)) // 2
     return AppendRequest(replica.term, low - 1, previous_term, log.commit, entries), size
 
 
@@ -219,9 +239,9 @@ def _rejected(
         return
     highest = reply.index
     # While probing, only two rejections are current: that of the probe, whose previous index is
-    # `next - 1`, and that of the empty append with which `_show_end` follows a large probe.
+    # `next - 1`, and that of the empty append with which `_show_end` follows the probe.
     if progress.state is ProgressState.PROBE:
-        if reply.index == progress.probe_end:
+        if reply.index == progress.probe_end and progress.checked_us >= 0:
             highest = progress.next  # a late rejection must not undo steps back
         elif reply.index != progress.next - 1:
             return
@@ -241,16 +261,19 @@ def on_heartbeat_reply(
         progress.known_commit = reply.commit
     if reply.context:
         reads.acknowledge(replica, leader, progress, reply.context)
-    if progress.match == replica.log.last_index:
-        return
-    if replica.now_us - progress.progress_us < replica.timing.heartbeat_us:
+    if progress.match < replica.log.last_index:
+        _check_overdue(replica, leader, progress)
+
+
+def _check_overdue(replica: RaftReplica, leader: RaftLeader, progress: Progress) -> None:
+    since_us = max(progress.progress_us, progress.check_from_us)
+    if replica.now_us - since_us < replica.timing.heartbeat_us:
         return
     # The follower is alive, but has acked nothing for a heartbeat interval, so an append or its ack
-    # may be lost. Resend a small probe. For anything larger, first ask what has arrived.
+    # may be lost. Ask what has arrived.
     if progress.probe_end:
         _show_end(replica, progress, progress.probe_end)
     elif progress.state is ProgressState.PROBE:
-        progress.probe_sent = False
         leader.send_due = True
     elif progress.state is ProgressState.REPLICATE and progress.inflight:
         _show_end(replica, progress, progress.next - 1)
@@ -259,6 +282,9 @@ def on_heartbeat_reply(
 def _show_end(replica: RaftReplica, progress: Progress, previous: int) -> None:
     """Send an empty append after index `previous`, the last one sent, so that the follower either
     acks everything or rejects it with a hint."""
+    if not replica.link_admits(progress):
+        return
+    progress.checked(progress.progress_us)
     progress.progress_us = replica.now_us
     log = replica.log
     if previous < log.start.index:

@@ -2,7 +2,8 @@
 
 See the Raft paper, section 7. The Raft core does no I/O, so the leader requests one chunk at a time
 from the engine that runs it, and the next one when the follower replies. After a heartbeat interval
-without a reply, it again requests the chunk that the follower expects.
+without a reply, it sends an empty chunk that is out of order, which the follower answers with the
+position that it expects. Only that reply makes the leader send a chunk again.
 
 The follower hands each chunk to its engine, and replies once the chunk is stored. From the last
 chunk until the engine has installed the snapshot, the follower ignores appends, does not move its
@@ -21,6 +22,11 @@ from raftlog.messages import SnapshotChunk, SnapshotReply
 from raftlog.ready import SnapshotInstall, SnapshotWanted
 from raftlog.types import ReplicaId, SnapshotMeta
 
+NO_CURSOR = 2**62 - 1
+"""The position of an empty chunk that only asks for a reply. No follower expects it."""
+CHUNK_BYTES = 256 * 1024
+"""What a chunk takes of the send budget before it has been read."""
+
 # -- leader
 
 
@@ -31,8 +37,7 @@ def begin(replica: RaftReplica, progress: Progress) -> None:
 
 
 def ask_again(replica: RaftReplica, leader: RaftLeader) -> None:
-    """Request a snapshot chunk again for each follower that has not replied for a heartbeat
-    interval.
+    """Follow up on each snapshot whose follower has not replied for a heartbeat interval.
 
     Silent followers and throttled learners get an election timeout instead: a learner's own
     throttle may delay its reply.
@@ -42,7 +47,7 @@ def ask_again(replica: RaftReplica, leader: RaftLeader) -> None:
             continue
         slow = heartbeats.silent(replica, progress) or replica.limit_to(progress.replica)
         patience = replica.timing.election_max_us if slow else replica.timing.heartbeat_us
-        if replica.now_us - progress.asked_us >= patience:
+        if replica.now_us - max(progress.asked_us, progress.check_from_us) >= patience:
             ask(replica, progress)
 
 
@@ -51,11 +56,14 @@ def send(replica: RaftReplica, progress: Progress, chunk: SnapshotChunk) -> None
     needs that chunk."""
     index = chunk.meta.position.index
     expected = index == progress.snapshot_index and chunk.cursor == progress.snapshot_cursor
+    expected &= progress.snapshot_sent is None
     newer = index > progress.snapshot_index and chunk.cursor == 0
     if progress.state is not ProgressState.SNAPSHOT or not (expected or newer):
         return  # an outdated request: going back for it might never end
     progress.snapshot_index = index
     progress.snapshot_cursor = chunk.cursor
+    progress.snapshot_sent = chunk.meta
+    progress.restart_checks(replica.now_us)
     progress.asked_us = replica.now_us
     limit = replica.limit_to(progress.replica)
     if limit is not None:
@@ -79,17 +87,29 @@ def on_reply(
             progress.replicate()
             leader.send_due = True
     elif progress.state is ProgressState.SNAPSHOT and reply.index == progress.snapshot_index:
-        if reply.cursor != progress.snapshot_cursor:  # else lost or repeated: wait for `ask_again`
-            progress.snapshot_cursor = reply.cursor
+        is_lost = progress.snapshot_sent is not None and progress.checked_us >= 0
+        if reply.cursor != progress.snapshot_cursor or is_lost:
+            progress.snapshot_cursor, progress.snapshot_sent = reply.cursor, None
             ask(replica, progress)
 
 
 def ask(replica: RaftReplica, progress: Progress) -> None:
-    """Request a disk read of the snapshot chunk that the follower expects next, unless the follower
-    is a learner whose replication throttle forbids that now."""
+    """Request a disk read of the chunk that the follower expects, if its throttle and link allow.
+
+    If that chunk has been sent already, ask the follower whether it has arrived.
+    """
+    meta = progress.snapshot_sent
+    if meta is not None:
+        if replica.now_us >= progress.check_from_us and replica.link_admits(progress):
+            progress.checked(progress.asked_us)
+            progress.asked_us = replica.now_us
+            replica.send(progress.replica, SnapshotChunk(replica.term, meta, NO_CURSOR, b"", False))
+        return
     limit = replica.limit_to(progress.replica)
     if limit is not None and not limit.allows(replica.now_us, progress):
         progress.asked_us = 0  # ask at the next heartbeat
+        return
+    if not replica.link_admits(progress, CHUNK_BYTES):
         return
     progress.asked_us = replica.now_us
     wanted = SnapshotWanted(progress.replica, progress.snapshot_index, progress.snapshot_cursor)

@@ -14,6 +14,7 @@ from raftlog.engine.callbacks import GuardedReactor
 from raftlog.engine.checkpoints import Checkpoints
 from raftlog.engine.group import Application, Group, Outcome
 from raftlog.engine.network import frames
+from raftlog.engine.network.backpressure import Backpressure
 from raftlog.engine.network.links import PeerLinks
 from raftlog.engine.network.transport import Transport
 from raftlog.engine.offline import OfflineGroups
@@ -173,6 +174,9 @@ class Engine:
             request_flush=self.request_flush,
         )
         self.links.on_voters_back = self._schedule.peer_connected
+        self.backpressure = Backpressure(
+            reactor=reactor, transport=transport, groups=self.groups, runs=self.runs
+        )
         self._offline = OfflineGroups(
             wal=wal,
             reactor=reactor,
@@ -212,6 +216,7 @@ class Engine:
             self.reactor.random,
             self.reactor.now_us(),
         )
+        node.share_budgets(self.backpressure.budgets)
         if joined_after is not None:
             node.joined(joined_after)
         if self._is_catching_up:
@@ -304,12 +309,14 @@ class Engine:
 
     def peer_connected(self, replica: ReplicaId) -> None:
         """Start using the connection to `replica`, whose handshake is complete."""
+        self.backpressure.connected(replica.node)
         self.reactor.guard(self.links.connected, replica)
         self.reactor.guard(self._schedule.peer_connected)
 
     def peer_disconnected(self, replica: ReplicaId) -> None:
         """Handle a closed connection: the groups that `replica` led start elections."""
         self.write_back.held.forget(replica)
+        self.backpressure.drained(replica.node)
         self.reactor.guard(self.links.disconnected, replica)
         self.reactor.guard(self.on_peer_lost, replica)
 
@@ -441,7 +448,7 @@ class Engine:
         """A counter that rises once per heartbeat interval, so that a watchdog sees a stall."""
         return self._turns
 
-    def flush(self) -> None:
+    def flush(self) -> None:  # noqa: C901 (each test saves the hot path a call)
         """Carry out the decisions of all groups that have had an event since the last flush.
 
         1. Take each group's Ready, and queue its messages.
@@ -475,6 +482,8 @@ class Engine:
             self._guard(group, group.wake)
         if self.links.outgoing:
             self.links.flush()
+        if self.backpressure.in_use:
+            self.backpressure.update()
         self._scheduled = before
         if self._dirty or self._durable_callbacks or self.links.outgoing:
             self.request_flush()

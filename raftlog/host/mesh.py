@@ -64,8 +64,10 @@ UNACKNOWLEDGED_S = 10.0
 """The kernel closes a connection whose data stays unacknowledged for this long (TCP_USER_TIMEOUT).
 The engine closes it earlier if both connections to the peer are silent."""
 BULK_PART = 8
-"""Messages on the connection for bulk data may fill 1/BULK_PART of the bytes that can be queued for
-a peer. Further ones are dropped, since they would be resent anyway."""
+"""A sender that does not watch the queues may fill 1/BULK_PART of a peer's with bulk data. Its
+further frames are dropped."""
+KERNEL_UNSENT_BYTES = 256 * 1024
+"""The kernel's queue of bulk data, which nothing can overtake. By default it takes megabytes."""
 HANDSHAKES_MAX = 128
 """At most this many accepted connections may be in their handshake at once."""
 
@@ -214,6 +216,7 @@ class Mesh:
         node is not known before the handshake, so a quick peer would reset it before each retry of
         a slow one."""
         self._links: dict[int, _Link] = {}
+        self._on_drained: Callable[[int], None] | None = None
         self._dialling: dict[int, PeerAddress] = {}
         self._diallers: dict[int, trio.CancelScope] = {}
         self._nursery: trio.Nursery | None = None
@@ -265,23 +268,37 @@ class Mesh:
     # --- Transport
 
     def send(self, node: int, buffers: list[Buffer], *, bulk: bool) -> None:
-        """Send frames to a peer. They are dropped if it is disconnected, or too much bulk is
-        queued."""
+        """Send frames to a peer. They are dropped if it is disconnected; see also `BULK_PART`."""
         link = self._links.get(node)
         if link is None or not link.up:
             return
         stream = link.connections[BULK if bulk else CONTROL]
-        # Keep the connection: the peer may be catching up, and closing would lose the queued
-        # frames.
-        if not bulk or stream.pending_bytes <= self._max_pending_bytes // BULK_PART:
+        is_unwatched = bulk and self._on_drained is None
+        if not is_unwatched or stream.pending_bytes <= self._max_pending_bytes // BULK_PART:
             stream.write(buffers)
+
+    def unsent_bytes(self, node: int) -> int:
+        """Return the bulk data for a peer that the kernel has not accepted yet."""
+        link = self._links.get(node)
+        return link.connections[BULK].pending_bytes if link is not None and link.up else 0
+
+    def report_drained(self, callback: Callable[[int], None]) -> None:
+        """Call `callback(node)` whenever the bulk data that was queued for a peer has been sent.
+
+        The caller then limits that data itself, and none is dropped.
+        """
+        self._on_drained = callback
+
+    def _drained(self, node: int) -> None:
+        if self._on_drained is not None:
+            self._on_drained(node)
 
     def disconnect(self, node: int) -> None:
         """Close both connections to a peer that has gone silent, so that they are dialled again."""
         link = self._links.get(node)
         if link is not None:
             log.warning("peer is silent", peer=node)
-            self._take_down(link)
+            self._take_down(link, "it has answered no heartbeats")
 
     def answers(self, node: int) -> bool:
         """Return whether the peer's kernel has acknowledged TCP data within the last second.
@@ -541,15 +558,23 @@ class Mesh:
     async def _serve(self, sock: socket.socket, theirs: Hello) -> None:
         """Register `sock` as the control or the bulk connection to the peer that introduced itself
         with `theirs`, and receive frames until the connection closes."""
-        stream = Stream(sock, max_pending_bytes=self._max_pending_bytes)
+        if theirs.connection_kind == BULK:
+            system.limit_unsent(sock, KERNEL_UNSENT_BYTES)
+            # One append is always allowed, however large.
+            stream = Stream(sock, max_pending_bytes=self._max_pending_bytes + self._max_frame_bytes)
+            stream.on_drained = partial(self._drained, theirs.replica.node)
+        else:
+            stream = Stream(sock, max_pending_bytes=self._max_pending_bytes)
         self._established(theirs, stream)
+        reason = "this node has closed the connection"
         try:
             take = partial(self.events.receive, theirs.replica)
             refuse = partial(_bad_frame, theirs.replica, stream)
             frames = FrameTaker(take, refuse, self._max_frame_bytes)
             await stream.run(partial(self.run_pass, frames.consume))
+            reason = stream.error or "it has closed the connection"
         finally:
-            self._ended(theirs.replica.node, stream)
+            self._ended(theirs.replica.node, stream, reason)
 
     async def _handshake(
         self, sock: socket.socket, node: int | None, kind: int, peer: str
@@ -621,7 +646,7 @@ class Mesh:
         # one kind, means that the old link is dead even if this node has not noticed yet.
         if link is None or not same or theirs.connection_kind in link.connections:
             if link is not None:
-                self._take_down(link)
+                self._take_down(link, "it has connected again" if same else "it has restarted")
             link = self._links[node] = _Link(theirs.replica, theirs.incarnation)
         link.connections[theirs.connection_kind] = stream
         self.identities.accepted(theirs)
@@ -631,12 +656,12 @@ class Mesh:
             log.info("peer connected", peer=node)
             self.events.peer_connected(link.replica)
 
-    def _ended(self, node: int, stream: Stream) -> None:
+    def _ended(self, node: int, stream: Stream, reason: str) -> None:
         link = self._links.get(node)
         if link is not None and stream in link.connections.values():
-            self._take_down(link)
+            self._take_down(link, reason)
 
-    def _take_down(self, link: _Link) -> None:
+    def _take_down(self, link: _Link, reason: str) -> None:
         connections = list(link.connections.values())
         link.connections.clear()
         link.down.set()
@@ -647,12 +672,13 @@ class Mesh:
         if link.up:
             link.up = False
             self._not_refusing.discard(link.replica.node)
-            log.info("peer disconnected", peer=link.replica.node)
+            log.info("peer disconnected", peer=link.replica.node, reason=reason)
             self.events.peer_disconnected(link.replica)
 
 
 def _bad_frame(replica: ReplicaId, stream: Stream, error: PeerFault) -> None:
     log.error("peer sent a bad frame", peer=replica.node, error=str(error))
+    stream.error = "it has sent a bad frame"
     stream.close()
 
 

@@ -154,7 +154,11 @@ class Stream:
         """Queued for sending, and not yet accepted by the kernel."""
         self._max_pending_bytes = max_pending_bytes
         self.closed = False
+        self.error = ""
+        """Why the connection broke; empty if it is open, or either side has closed it."""
         self._on_sent = on_sent
+        self.on_drained: Callable[[], None] | None = None
+        """Called when the kernel has accepted all output that had to be queued."""
 
     # --- writing
 
@@ -170,6 +174,7 @@ class Stream:
         if self._blocked:
             self.pending_bytes += sum(map(len, buffers))
             if self.pending_bytes > self._max_pending_bytes:
+                self.error = f"more than {self._max_pending_bytes} bytes waited to be sent"
                 self.close()
                 return False
             return True
@@ -194,7 +199,8 @@ class Stream:
                 sent = self._sock.sendmsg(batch)
             except BlockingIOError:
                 raise
-            except OSError:
+            except OSError as error:
+                self._note(error)
                 self.close()
                 return
             left -= sent
@@ -219,6 +225,11 @@ class Stream:
                         self.close()
             self.pending_bytes = 0
             self._blocked = False
+            if self.on_drained is not None:
+                self.on_drained()
+
+    def _note(self, error: OSError) -> None:
+        self.error = self.error or error.strerror or str(error)
 
     def unacknowledged_s(self) -> float:
         """Return the seconds since the peer's kernel last acknowledged data, or inf if unknown."""
@@ -247,7 +258,8 @@ class Stream:
                 return sock.recv_into(into, size)
             except BlockingIOError:
                 continue  # a part of a TLS record
-            except OSError:
+            except OSError as error:
+                self._note(error)
                 return 0
 
     async def _read(self, consume: Consume) -> None:
@@ -292,7 +304,8 @@ class Stream:
             count = self._sock.recv_into(into, size)
         except BlockingIOError:
             return True  # a part of a TLS record
-        except OSError:
+        except OSError as error:
+            self._note(error)
             count = 0
         if not count:
             self._is_at_end, self._rest = True, None

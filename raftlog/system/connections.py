@@ -44,14 +44,20 @@ def keep_alive(sock: socket.socket, idle_s: int) -> None:
 def limit_unacknowledged(sock: socket.socket, seconds: float) -> None:
     """Make the kernel close the connection if the other machine acknowledges nothing for `seconds`.
 
-    Without TCP_USER_TIMEOUT this falls back to keepalive probes. They cover only an idle
-    connection, and leave unacknowledged data to the system's own limit.
+    Keepalive probes test an idle connection, and keep firewalls from forgetting it. They begin
+    after half of that time: if they began at its end, one lost probe would close the connection.
+    Without TCP_USER_TIMEOUT, unacknowledged data is left to the system's own limit.
     """
-    if not _set_tcp(sock, "TCP_USER_TIMEOUT", int(seconds * 1000)):
-        third_s = max(1, int(seconds / 3))
-        keep_alive(sock, third_s)
-        _set_tcp(sock, "TCP_KEEPINTVL", third_s)
-        _set_tcp(sock, "TCP_KEEPCNT", 2)
+    _set_tcp(sock, "TCP_USER_TIMEOUT", int(seconds * 1000))
+    half_s = max(1, int(seconds / 2))
+    keep_alive(sock, half_s)
+    _set_tcp(sock, "TCP_KEEPINTVL", 1)
+    _set_tcp(sock, "TCP_KEEPCNT", half_s)
+
+
+def limit_unsent(sock: socket.socket, size: int) -> None:
+    """Make the kernel queue only about `size` bytes beyond those in flight, where it can."""
+    _set_tcp(sock, "TCP_NOTSENT_LOWAT", size)
 
 
 _LAST_ACK: Final = slice(56, 60)

@@ -37,6 +37,8 @@ class LinkQuality:
     """With this probability a packet takes `slow_factor` times as long, so that later packets
     overtake it."""
     slow_factor: int = 20
+    bytes_per_s: int = 0
+    """The bandwidth for connections that carry bytes; 0 is unlimited. Datagrams have no size."""
 
 
 PERFECT = LinkQuality()
@@ -72,6 +74,32 @@ class Link:
     """Only the simulated TCP connections (`raftlog.testing.streams`) use these counters: `sent`
     counts their packets on this link, `lost` those lost at random, and `held` their attempts to
     send while the link was down."""
+    sent_bytes: int = 0
+    busy_until_us: int = 0
+
+
+class SendQueue:
+    """The bytes that one connection has yet to put on a link of limited bandwidth."""
+
+    def __init__(self) -> None:
+        self._empty_us = self._bytes_per_s = 0
+
+    def add(self, link: Link, now_us: int, size: int) -> int:
+        """Queue `size` bytes, and return when the last of them will have left.
+
+        Connections share a link packet by packet. So these bytes do not wait for all that another
+        connection has queued, but get at least half of the bandwidth.
+        """
+        link.sent_bytes += size
+        self._empty_us = max(now_us, self._empty_us)
+        if rate := link.quality.bytes_per_s:
+            self._bytes_per_s, takes_us = rate, size * 1_000_000 // rate
+            link.busy_until_us = max(now_us, link.busy_until_us) + takes_us
+            self._empty_us = min(link.busy_until_us, self._empty_us + 2 * takes_us)
+        return self._empty_us
+
+    def unsent_bytes(self, now_us: int) -> int:
+        return max(0, self._empty_us - now_us) * self._bytes_per_s // 1_000_000
 
 
 class VirtualNetwork(Generic[Item]):

@@ -14,6 +14,7 @@ gives the same run. A test uses it like this:
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from random import Random
@@ -24,7 +25,7 @@ from raftlog.engine import Engine, MachineReplica, Outcome, StateMachine, StateM
 from raftlog.errors import DiskFailed
 from raftlog.framing import FrameSplitter
 from raftlog.testing.disk import VirtualDisk
-from raftlog.testing.network import VirtualNetwork
+from raftlog.testing.network import SendQueue, VirtualNetwork
 from raftlog.testing.reactor import VirtualProcess, VirtualReactor
 from raftlog.types import Buffer, Configuration, ReplicaId, Role
 from raftlog.wal.wal import Wal
@@ -123,6 +124,8 @@ class VirtualNode:
         self._open: list[Asked] = []
         """Requests that may still be unanswered, and get the outcome UNKNOWN if the process
         crashes."""
+        self._queues = defaultdict[tuple[int, bool], SendQueue](SendQueue)
+        self._on_drained: Callable[[int], None] = lambda node: None
         self._arrivals: dict[tuple[int, bool], int] = {}
 
     def machine(self, group: int) -> Any:
@@ -167,6 +170,7 @@ class VirtualNode:
         self._starts += 1
         self.failure = None
         self._arrivals.clear()
+        self._queues.clear()
         name = f"node{self.id.node}"
         self.process = self.service.reactor.process(name, incarnation=self._starts)
         wal, recovered = Wal.open(
@@ -223,6 +227,12 @@ class VirtualNode:
         machine is up."""
         return False
 
+    def unsent_bytes(self, node: int) -> int:
+        return self._queues[node, True].unsent_bytes(self.service.reactor.now_us())
+
+    def report_drained(self, callback: Callable[[int], None]) -> None:
+        self._on_drained = callback
+
     def send(self, node: int, buffers: list[Buffer], *, bulk: bool) -> None:
         """Send frames, in order within a connection; lost if the link is cut or a process ends."""
         service, me, sender = self.service, self.id.node, self.process
@@ -232,7 +242,11 @@ class VirtualNode:
             return
         data = b"".join(buffers)
         delay_us = service.network.delay_us(service.network.quality_of(me, node))
-        arrival = max(service.reactor.now_us() + delay_us, self._arrivals.get((node, bulk), 0))
+        now_us = service.reactor.now_us()
+        leaves_us = self._queues[node, bulk].add(service.network.link(me, node), now_us, len(data))
+        if bulk and leaves_us > now_us and sender is not None:
+            sender.deliver_at(leaves_us, lambda: self._on_drained(node))
+        arrival = max(leaves_us + delay_us, self._arrivals.get((node, bulk), 0))
         self._arrivals[node, bulk] = arrival
 
         def arrive() -> None:

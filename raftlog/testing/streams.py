@@ -8,6 +8,8 @@ Rules:
   stall longer than `give_up_us` resets both ends.
 - When a process ends, so do its connections. The peer gets a reset, which travels like a packet
   (`kill`), or, after a power loss, learns it only when it next sends something.
+- Items that are bytes take their time on a link with a bandwidth. They also count as unsent while
+  the link is cut or the peer is paused, as if the kernels' buffers were full.
 - Callbacks never run inside `send`, `close` or `connect`.
 """
 
@@ -18,7 +20,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any, Generic, TypeVar
 
-from raftlog.testing.network import Address, Link, VirtualNetwork
+from raftlog.testing.network import Address, Link, SendQueue, VirtualNetwork
 from raftlog.testing.reactor import VirtualProcess, VirtualReactor
 
 Item = TypeVar("Item")
@@ -45,6 +47,8 @@ class Stream(Generic[Item]):
         self.on_closed: Callable[[StreamReset | None], None] = lambda error: None
         """Called once when the connection closes: with None if the peer closed it normally, and
         otherwise with the error."""
+        self.on_drained: Callable[[], None] | None = None
+        """Called when `unsent_bytes` has fallen to 0."""
         self.is_open = True
         self.peer: Stream[Item]
         self.link: Link
@@ -53,6 +57,16 @@ class Stream(Generic[Item]):
         self._queue: deque[tuple[int, object]] = deque()
         self._pumping = False
         self._stalled_since = -1
+        self._unsent = SendQueue()
+        self._undelivered_bytes = 0
+        self._is_held = False
+
+    @property
+    def unsent_bytes(self) -> int:
+        """The bytes that wait for the link, or for a peer that takes none."""
+        if self._is_held:
+            return self._undelivered_bytes
+        return self._unsent.unsent_bytes(self._network.reactor.now_us())
 
     @property
     def in_flight(self) -> int:
@@ -84,12 +98,25 @@ class Stream(Generic[Item]):
         if quality.loss and self._network.random.random() < quality.loss:
             link.lost += 1
             delay += RETRANSMIT_US
-        ready = self._network.reactor.now_us() + delay
+        now, size = self._network.reactor.now_us(), _size(item)
+        self._undelivered_bytes += size
+        leaves = self._unsent.add(link, now, size)
+        if leaves > now:
+            self._report_at(leaves)
+        ready = leaves + delay
         if self._queue:
             ready = max(ready, self._queue[-1][0])
         self._queue.append((ready, item))
         if not self._pumping:
             self._pump_at(ready)
+
+    def _report_at(self, when_us: int) -> None:
+        if self.on_drained is not None:
+            self.process.deliver_at(when_us, self._report)
+
+    def _report(self) -> None:
+        if self.is_open and self.on_drained is not None and not self.unsent_bytes:
+            self.on_drained()
 
     def _pump_at(self, when_us: int) -> None:
         self._pumping = True
@@ -101,6 +128,7 @@ class Stream(Generic[Item]):
         now, peer = self._network.reactor.now_us(), self.peer
         if not self._queue:
             return
+        was_held, self._is_held = self._is_held, self.link.cut or peer.process.paused
         if self.link.cut:
             self.link.held += 1
             self._stall(now)
@@ -112,7 +140,11 @@ class Stream(Generic[Item]):
         else:
             self._stalled_since = -1
             while self._queue and self._queue[0][0] <= now:
-                peer._deliver(self._queue.popleft()[1])
+                item = self._queue.popleft()[1]
+                self._undelivered_bytes -= _size(item)
+                peer._deliver(item)
+            if was_held:
+                self._report_at(now)
             if self._queue:
                 self._pump_at(self._queue[0][0])
 
@@ -139,6 +171,10 @@ class Stream(Generic[Item]):
                 closed = partial(self.on_closed, error)
                 self.process.deliver_at(self._network.reactor.now_us(), closed)
         self._network.forget(self)
+
+
+def _size(item: object) -> int:
+    return len(item) if isinstance(item, bytes) else 0
 
 
 class StreamNetwork(Generic[Item]):

@@ -232,8 +232,8 @@ def test_a_connection_to_a_dead_machine_has_a_limit(way, connection):
     system.limit_unacknowledged(ours, 9)
     if way == "linux":
         assert ours.getsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT) == 9000
-    else:
-        assert ours.getsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE)
+        assert ours.getsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE) == 4
+    assert ours.getsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE)
     assert (system.unacknowledged_s(ours) == float("inf")) == (way == "portable")
 
 

@@ -1,6 +1,7 @@
 """Connects the engine to its peers, with one link per peer that all Raft groups share.
 
 links            the output queues and heartbeats of all peers
+backpressure     the turns of the groups that wait for a full link
 peer             one peer's liveness, and the groups that its heartbeats stand in for
 heartbeats       the format of that shared heartbeat
 commits          the commit indexes that travel with it

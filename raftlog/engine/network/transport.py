@@ -3,7 +3,8 @@ real sockets, and on the simulated network."""
 
 from __future__ import annotations
 
-from typing import Protocol
+from collections.abc import Callable
+from typing import Protocol, runtime_checkable
 
 from raftlog.types import Buffer
 
@@ -29,3 +30,14 @@ class Transport(Protocol):
     def answers(self, node: int) -> bool:
         """True if the node's kernel still acknowledges data. Then its process is silent because it
         is busy or stopped, not because the network is cut."""
+
+
+@runtime_checkable
+class QueueingTransport(Transport, Protocol):
+    """A transport that reports its queues of bulk data, which the engine then keeps short."""
+
+    def unsent_bytes(self, node: int) -> int:
+        """Return the bytes that wait for the bulk connection to `node`; 0 if there is none."""
+
+    def report_drained(self, callback: Callable[[int], None]) -> None:
+        """From now on call `callback(node)` when all that waited for `node` has been sent."""

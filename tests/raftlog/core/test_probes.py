@@ -1,16 +1,15 @@
-"""A large probe whose answer is overdue is asked for, and only sent again if it was lost."""
+"""A probe whose answer is overdue is asked for, and only sent again if it was lost."""
 
 from __future__ import annotations
 
 from raftlog.core import ProgressState
-from raftlog.core.progress import SMALL_PROBE_BYTES
 from raftlog.engine.network.frames import is_bulk
 from raftlog.messages import AppendRequest, Message
 
 from .harness import TIMING, World, voters
 from .values import rid
 
-LARGE = bytes(SMALL_PROBE_BYTES + 1)
+LARGE = bytes(5000)
 
 
 def probing() -> World:

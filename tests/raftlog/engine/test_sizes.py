@@ -8,7 +8,7 @@ from random import Random
 
 import pytest
 
-from raftlog.core import Timing, progress
+from raftlog.core import Timing, send_budget
 from raftlog.disk import segment_log, segments, snapshot_file
 from raftlog.disk.segment_format import FRAME_BYTES, SNAPSHOT_HEADER_BYTES
 from raftlog.engine import Outcome, snapshot_transfer, snapshots, state_machine, stepwise, wal_sync
@@ -23,7 +23,7 @@ COMMANDS = {
     1,
     wal_format.SECTOR_BYTES,
     wal_sync.INLINE_BYTES_MAX,
-    progress.SMALL_PROBE_BYTES,
+    send_budget.UNSENT_BYTES,
     service.WAL_SEGMENT_BYTES,
     stepwise.READ_BYTES,
     Timing().max_append_bytes,

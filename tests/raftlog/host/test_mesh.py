@@ -345,6 +345,34 @@ async def test_bulk_beyond_what_a_peer_takes_is_dropped_and_not_the_peer() -> No
         assert one.events.down == []
 
 
+async def test_watched_bulk_is_queued_and_reported_when_sent() -> None:
+    one, two = Peer(hello(1)), Peer(hello(2))
+    one.mesh.set_peers({2: PeerAddress("127.0.0.1", two.port)})
+    drained, count = [], 0
+    one.mesh.report_drained(drained.append)
+    async with running(one, two):
+        await until(lambda: one.events.up == [2])
+        while one.mesh.unsent_bytes(2) < 500_000 and count < 1000:
+            one.mesh.send(2, [framed(bytes(60_000))], bulk=True)
+            count += 1
+        assert count < 1000 and not drained
+        await until(lambda: len(two.events.frames) == count)
+        assert (drained, one.mesh.unsent_bytes(2)) == ([2], 0)
+
+
+async def test_lost_connection_is_logged_with_its_reason() -> None:
+    one, two = Peer(hello(1)), Peer(hello(2))
+    one.mesh.set_peers({2: PeerAddress("127.0.0.1", two.port)})
+    async with running(one, two):
+        await until(lambda: one.events.up and two.events.up)
+        one.mesh.disconnect(2)
+        await until(lambda: two.events.down)
+        assert {line["peer"]: line["reason"] for line in one.lines("peer disconnected")} == {
+            2: "it has answered no heartbeats",
+            1: "it has closed the connection",
+        }
+
+
 async def test_a_machine_answers_though_its_process_says_nothing() -> None:
     peer = Peer(hello(1))
     async with running(peer):

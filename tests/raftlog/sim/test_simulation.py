@@ -69,13 +69,6 @@ def test_a_few_seeds_hold_every_invariant() -> None:
         assert outcome.operations["write ok"] > 0
 
 
-def test_they_hold_if_no_probe_is_small(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("raftlog.core.progress.SMALL_PROBE_BYTES", -1)
-    for seed in range(5001, 5006):
-        outcome = run_seed(SimOptions.draw(seed, seconds=3))
-        assert not isinstance(outcome, FailedSeed), outcome.report
-
-
 def test_a_seed_gives_the_same_trace_twice() -> None:
     def digest(seed: int) -> str:
         cluster = RaftSimulation(SimOptions.draw(seed, seconds=2), whole_trace=True)

@@ -37,7 +37,7 @@ from partitions.testing import SimCluster
 from partitions.testing import broker as simulated
 from partitions.testing.copies import check_copies, check_loops, settle
 from partitions.wire import encoding
-from raftlog.core import Timing, progress
+from raftlog.core import Timing, send_budget
 from raftlog.engine import references, snapshot_transfer, wal_sync
 from raftlog.engine.pacing import log_reads
 from raftlog.wal import format as wal_format
@@ -59,7 +59,7 @@ THRESHOLDS = sorted(
         WAL_SEGMENT_BYTES,
         replay.BATCH_BYTES,
         scan.CHUNK_BYTES,
-        progress.SMALL_PROBE_BYTES,
+        send_budget.UNSENT_BYTES,
         Timing().max_append_bytes,
         Timing().max_inflight_bytes,
         log_reads.TURN_BYTES,

@@ -1,0 +1,95 @@
+"""Limits what all groups of a node have queued for one peer, and orders the groups that wait.
+
+Only unsent bytes count. What is in flight has its own limit for each group, so a long link stays
+full. A group that finds the budget spent builds no message: it keeps its entries in its log, and
+waits for its turn (`raftlog.engine.network.backpressure`).
+"""
+
+from __future__ import annotations
+
+from collections import OrderedDict
+from typing import Final
+
+from raftlog.core.progress import Progress
+from raftlog.thresholds import threshold
+from raftlog.types import METADATA_GROUP, ReplicaId
+
+UNSENT_BYTES = threshold(512 * 1024, tiny=(1000,))
+"""The unsent bytes at which a peer's budget is spent. The last append may exceed it."""
+MESSAGE_BYTES: Final = 64
+"""About the size of a message without its payload."""
+
+Waiter = tuple[int, ReplicaId]
+"""A group, and its follower on the peer."""
+
+
+class SendBudget:
+    """One peer's unsent bytes, and the groups that wait to send it more."""
+
+    __slots__ = (
+        "_by_size",
+        "_in_use",
+        "_node",
+        "after_read_bytes",
+        "is_turn",
+        "limit_bytes",
+        "used_bytes",
+        "waiting",
+    )
+
+    def __init__(self, node: int, in_use: dict[int, SendBudget]) -> None:
+        """The budget enters itself into `in_use` when it is asked, so idle ones cost nothing."""
+        self._node = node
+        self._in_use = in_use
+        self.limit_bytes: int = UNSENT_BYTES
+        self.used_bytes = 0
+        """What the transport last reported as unsent, and all messages built since."""
+        self.after_read_bytes = 2 * self.limit_bytes
+        """The higher limit for a group that was let through, and then had to wait for the disk. If
+        it queued again, groups with their entries in memory could overtake it for ever."""
+        self.is_turn = False
+        """True while a group that has waited may send one message."""
+        self.waiting: OrderedDict[Waiter, int] = OrderedDict()
+        """The expected size of each waiter's message, as a power of two; longest wait first."""
+        self._by_size: dict[int, OrderedDict[Waiter, None]] = {}
+
+    def admits(self, group: int, progress: Progress, expected_bytes: int) -> bool:
+        """Return whether `group` may send its follower a message now, and queue it if not."""
+        self._in_use[self._node] = self
+        has_read, progress.has_read = progress.has_read, False
+        if (
+            (self.used_bytes < self.limit_bytes and not self.waiting)
+            or self.is_turn
+            or (has_read and self.used_bytes < self.after_read_bytes)
+        ):
+            self.is_turn = False
+            self.used_bytes += MESSAGE_BYTES
+            return True
+        progress.queued = True
+        waiter = group, progress.replica
+        size = 0 if group == METADATA_GROUP else 1 << (MESSAGE_BYTES + expected_bytes).bit_length()
+        former = self.waiting.get(waiter, -1)
+        if size > former:
+            if former >= 0:
+                self._unlist(waiter, former)
+            self.waiting[waiter] = size
+            self._by_size.setdefault(size, OrderedDict())[waiter] = None
+        return False
+
+    def has_small(self) -> bool:
+        """Return whether a waiter's message is expected to take less than half of the budget."""
+        return bool(self._by_size) and min(self._by_size) <= self.limit_bytes // 2
+
+    def pop(self, *, smallest: bool) -> Waiter:
+        """Remove the waiter with the smallest message, or else with the longest wait."""
+        if smallest:
+            waiter = next(iter(self._by_size[min(self._by_size)]))
+        else:
+            waiter = next(iter(self.waiting))
+        self._unlist(waiter, self.waiting.pop(waiter))
+        return waiter
+
+    def _unlist(self, waiter: Waiter, size: int) -> None:
+        del self._by_size[size][waiter]
+        if not self._by_size[size]:
+            del self._by_size[size]
