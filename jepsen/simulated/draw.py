@@ -21,6 +21,7 @@ STORM_S: Final = 3.0
 """In a swarm test, all random faults begin within this many virtual seconds after the clients have
 started."""
 KIB: Final = 1024
+LINK_BYTES_PER_S: Final = (0, 0, 0, 256 * KIB, 1024 * KIB)
 UNSYNCED_BYTES: Final = 200 * KIB
 
 
@@ -152,6 +153,8 @@ class Draw(NamedTuple):
     and dead letters."""
     has_late_retry: bool = False
     """If True, the run makes a producer retry a batch at a replica that has truncated it."""
+    link_bytes_per_s: int = 0
+    """The bandwidth of each link while the faults run; 0 is unlimited."""
 
 
 def draw(seed: int) -> Draw:
@@ -205,6 +208,7 @@ def draw(seed: int) -> Draw:
         if some({"queue": levels.SHARE_BACKOFF}, 0.4)
         else "",
         has_late_retry=Random(f"late retry/{seed}").random() < 0.4,
+        link_bytes_per_s=Random(f"links/{seed}").choice(LINK_BYTES_PER_S),
     )
 
 

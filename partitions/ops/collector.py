@@ -66,7 +66,7 @@ def collect(sources: Sources) -> Iterator[MetricRows | None]:
     yield from stored_data.rows(sources.scrub(), manager.files.tables)
     yield from tiering.rows(sources.tiering, manager.remote, sources.metadata.image.remote_topics)
     yield from group_metrics.rows(consumers, shares, sources.share_groups.traffic)
-    yield from raft_metrics.rows(sources.engine, sources.pauses())
+    yield from raft_metrics.rows(sources.engine, sources.pauses(), sources.metadata.image.brokers)
     yield from cluster_metrics.rows(sources)
     if (member := sources.store()) is not None:
         from metadata.store.metrics.collector import rows  # most brokers do not load the store

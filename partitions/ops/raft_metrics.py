@@ -2,14 +2,24 @@
 
 from __future__ import annotations
 
+from collections.abc import Container
 from typing import NamedTuple
 
 from partitions.ops.section import MetricSection
 from raftlog.engine import Engine
+from raftlog.engine.network.links import Traffic
 from raftlog.engine.statistics import EngineStatistics
 from raftlog.metrics.exposition import MetricRows
 from raftlog.metrics.pauses import PauseStatistics
 from raftlog.wal.state import WalStatistics
+
+
+class _Link(NamedTuple):
+    peer: tuple[str]
+    is_connected: bool
+    traffic: Traffic
+    unsent_bytes: int
+    waiting_groups: int
 
 
 class _Seen(NamedTuple):
@@ -17,11 +27,24 @@ class _Seen(NamedTuple):
     wal: WalStatistics
     wal_limit_bytes: int
     pauses: PauseStatistics
+    links: list[_Link]
 
 
-def rows(engine: Engine, pauses: PauseStatistics) -> list[MetricRows]:
-    wal = engine.wal
-    return CONSENSUS.read(_Seen(engine.statistics(), wal.statistics(), wal.bound_bytes, pauses))
+def rows(engine: Engine, pauses: PauseStatistics, brokers: Container[int]) -> list[MetricRows]:
+    wal, connected = engine.wal, engine.reachability.connected_nodes()
+    links = [
+        _Link(
+            (str(node),),
+            node in connected,
+            engine.links.traffic[node],
+            engine.backpressure.unsent_bytes(node),
+            len(budget.waiting),
+        )
+        for node, budget in sorted(engine.backpressure.budgets.items())
+        if node in brokers
+    ]
+    seen = _Seen(engine.statistics(), wal.statistics(), wal.bound_bytes, pauses, links)
+    return CONSENSUS.read(seen)
 
 
 CONSENSUS = MetricSection[_Seen]("Raft and the write-ahead log")
@@ -58,6 +81,49 @@ CONSENSUS.counter(
     "quorate_raft_frames_sent_total",
     "Frames to other brokers.",
     lambda seen: seen.engine.frames_out,
+)
+CONSENSUS.gauges(
+    "quorate_peer_connected",
+    ("peer",),
+    "1 while this broker is connected to that one, otherwise 0.",
+    lambda seen: [(link.peer, int(link.is_connected)) for link in seen.links],
+)
+CONSENSUS.histograms(
+    "quorate_peer_round_trip_seconds",
+    ("peer",),
+    "Round trips of heartbeats, which do not queue behind appends.",
+    lambda seen: [(link.peer, link.traffic.round_trip_us.statistics()) for link in seen.links],
+)
+CONSENSUS.counters(
+    "quorate_peer_sent_bytes_total",
+    ("peer",),
+    "Bytes sent to the peer.",
+    lambda seen: [(link.peer, link.traffic.sent_bytes) for link in seen.links],
+)
+CONSENSUS.counters(
+    "quorate_peer_received_bytes_total",
+    ("peer",),
+    "Bytes received from the peer.",
+    lambda seen: [(link.peer, link.traffic.received_bytes) for link in seen.links],
+)
+CONSENSUS.counters(
+    "quorate_peer_dropped_messages_total",
+    ("peer",),
+    "Raft messages that were dropped because the peer was not connected.",
+    lambda seen: [(link.peer, link.traffic.dropped) for link in seen.links],
+)
+CONSENSUS.gauges(
+    "quorate_peer_queued_bytes",
+    ("peer",),
+    "Appends and snapshot chunks for the peer that the kernel has not accepted yet.",
+    lambda seen: [(link.peer, link.unsent_bytes) for link in seen.links],
+)
+CONSENSUS.gauges(
+    "quorate_peer_waiting_groups",
+    ("peer",),
+    "Raft groups that wait for their turn to send. If it stays above 0, the link is full, or the "
+    "peer reads too slowly.",
+    lambda seen: [(link.peer, link.waiting_groups) for link in seen.links],
 )
 CONSENSUS.counter(
     "quorate_engine_passes_total",

@@ -241,6 +241,7 @@ class Progress:
         self.snapshot_index = 0
         self.snapshot_cursor = 0
         self.snapshot_sent = None
+        self.checked_us, self.check_from_us = -1, 0
 
     def settled(self, last_index: int, commit: int) -> bool:
         """Return whether the follower has acknowledged the leader's whole log, which ends at

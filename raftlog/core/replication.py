@@ -284,7 +284,7 @@ def _show_end(replica: RaftReplica, progress: Progress, previous: int) -> None:
     acks everything or rejects it with a hint."""
     if not replica.link_admits(progress):
         return
-    progress.checked(progress.progress_us)
+    progress.checked(replica.now_us)
     progress.progress_us = replica.now_us
     log = replica.log
     if previous < log.start.index:

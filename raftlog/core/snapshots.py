@@ -101,6 +101,8 @@ def ask(replica: RaftReplica, progress: Progress) -> None:
     meta = progress.snapshot_sent
     if meta is not None:
         if replica.now_us >= progress.check_from_us and replica.link_admits(progress):
+            if heartbeats.silent(replica, progress):
+                progress.checked_us = replica.now_us  # an outage says nothing of the link's delay
             progress.checked(progress.asked_us)
             progress.asked_us = replica.now_us
             replica.send(progress.replica, SnapshotChunk(replica.term, meta, NO_CURSOR, b"", False))

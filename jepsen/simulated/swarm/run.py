@@ -5,6 +5,7 @@ from __future__ import annotations
 
 from collections.abc import Coroutine, Iterator
 from contextlib import redirect_stderr
+from dataclasses import replace
 from io import StringIO
 from typing import Any, Final
 from unittest.mock import patch
@@ -54,6 +55,8 @@ class SwarmRun(SimulatedRun):
         super().__init__(plan)
         self._draw, self._findings = draw, Findings()
         self._tiny = thresholds.draw(thresholds.declared(*PACKAGES), plan.seed, draw.tiny_share)
+        network = self.cluster.world.network
+        network.set_quality(replace(network.quality, bytes_per_s=draw.link_bytes_per_s))
         context = self.context
         context.pool = context.pool._replace(calm_s=0)
         self._sides = {

@@ -75,6 +75,7 @@ from raftlog.host.loop_watch import LoopWatch
 from raftlog.host.parallel import ParallelJobs
 from raftlog.host.peer_listener import listen, make_mesh
 from raftlog.host.tls_context import TlsContext
+from raftlog.types import METADATA_GROUP
 
 log = structlog.get_logger()
 
@@ -492,6 +493,14 @@ async def _say_why(broker: Broker, mesh: Mesh, notifier: Notifier) -> NoReturn:
     backoff = Backoff(READY_LOG_S, READY_LOG_MAX_S)
     while True:
         await trio.sleep(backoff.next())
+        leader = broker.engine.groups[METADATA_GROUP].node.leader
+        if leader is not None and leader.node in mesh.connected():
+            log.warning(
+                "not serving clients yet: catching up with the metadata",
+                reason="is the link to the controller full, or a disk slow?",
+                controller=leader.node,
+            )
+            continue
         log.warning(
             "not serving clients yet: the metadata quorum does not respond",
             reason="; ".join(mesh.unresolved())

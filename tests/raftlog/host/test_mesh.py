@@ -367,10 +367,10 @@ async def test_lost_connection_is_logged_with_its_reason() -> None:
         await until(lambda: one.events.up and two.events.up)
         one.mesh.disconnect(2)
         await until(lambda: two.events.down)
-        assert {line["peer"]: line["reason"] for line in one.lines("peer disconnected")} == {
-            2: "it has answered no heartbeats",
-            1: "it has closed the connection",
-        }
+        assert one.lines("peer disconnected") == [
+            "it has answered no heartbeats",
+            "it has closed the connection",
+        ]
 
 
 async def test_a_machine_answers_though_its_process_says_nothing() -> None:
