@@ -207,12 +207,14 @@ class ReplicaManager:
 
         If this broker leads the group, a replica that is not a member of it counts as offline too.
         An assigned replica may not have been added yet, or a forced recovery from the loss of a
-        majority may have removed it.
+        majority may have removed it. Replicas that a reassignment adds or removes are exempt.
         """
         led = self.replicas.get(group)
         if replica is not None and led is not None and led.is_leader:
             if replica not in members_of(led.group_handle.node.configuration):
-                return True
+                part = self._image().partition(led.topic_id, led.partition)
+                if part is None or replica not in part.adding + part.removing:
+                    return True
         return self._engine.reachability.is_offline(replica or self._me, group)
 
     def is_connected(self, replica: ReplicaId) -> bool:

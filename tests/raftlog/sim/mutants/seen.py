@@ -28,4 +28,5 @@ SEEN = {
     "counts_votes_of_other_terms": 4,
     "tells_commits_only_once": 4,
     "takes_all_clocks_for_equal": 5,
+    "counts_votes_of_removed_replicas": 2,
 }
