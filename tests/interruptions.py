@@ -39,6 +39,7 @@ def state_of(node):
     if isinstance(node, Inode):
         # Not CRC-32C, which is blind to records that carry their own.
         pages = [frozenset(each.items()) for each in (node.at_risk, node.forgotten)]
+        pages.append(frozenset(node.unwritten))
         sizes = len(node.content), node.durable_size, node.forgotten_size
         return hash((zlib.crc32(node.content), *pages, *sizes))
     versions = [node.entries, node.durable, *[change.names for change in node.changes]]

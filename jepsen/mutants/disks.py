@@ -12,7 +12,7 @@ from partitions.broker.watchdog import Watchdog
 from partitions.replicas import compaction, manager, sweep
 from partitions.replicas.full_disk import DiskGuard
 from partitions.replicas.slow_disk import SlowDisk
-from partitions.storage import reading, segment
+from partitions.storage import reading, recovery, segment
 from partitions.storage.readers.pool import ReadPool
 from partitions.storage.syncing import PinnedSegment
 from raftlog.engine.callbacks import GuardedReactor
@@ -39,6 +39,14 @@ def sync_only_the_reference(patch: Patch) -> None:
     """Plant a bug: a large batch is acknowledged without a sync of its segment file. The
     write-ahead log holds only a pointer to such a batch, so a power loss can destroy it."""
     patch.setattr(PinnedSegment, "sync", lambda self: None)
+
+
+@mutant(fault=1)
+def rewrite_in_place(patch: Patch) -> None:
+    """Plant a bug: a start replays batches over the end of a segment without truncating it first.
+    Blocks whose sync had failed then never reach the disk."""
+    trim = recovery._trim_files
+    patch.setattr(recovery, "_trim_files", lambda active, claims, _: trim(active, claims, False))
 
 
 @mutant(fault=16)

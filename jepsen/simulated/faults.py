@@ -140,7 +140,8 @@ class DiskError(BrokerFault):
     def release(self, broker: SimBroker, starts: int) -> None:
         broker.disk.faults.pending.pop("sync", ())
         if not broker.running:
-            broker.disk.crash()
+            if self.random.random() < 0.5:  # Otherwise it restarts on the same page cache.
+                broker.disk.crash()
         elif self.has_met(broker) and broker.starts == starts:
             raise Violation(
                 "ignored-sync-error", f"broker {broker.node} continued after a failed sync"

@@ -12,6 +12,7 @@ from datetime import UTC, datetime
 from typing import Any
 
 from partitions.replicas.reopening import RECOVERY_LOG
+from raftlog.disk.fs import sync_or_truncate
 from raftlog.seams import FileSystem
 
 LOG_NAME = RECOVERY_LOG
@@ -24,8 +25,9 @@ def record(fs: FileSystem, wall_ms: int, step: str, facts: Mapping[str, Any]) ->
     line = json.dumps({"time": when, "step": step, **facts}, ensure_ascii=False)
     file = fs.open(LOG_NAME, create=True)
     try:
-        file.pwrite([line.encode() + b"\n"], file.size())
-        file.sync()
+        size = file.size()
+        file.pwrite([line.encode() + b"\n"], size)
+        sync_or_truncate(file, size)
     finally:
         file.close()
     fs.sync_directory("")

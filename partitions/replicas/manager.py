@@ -315,8 +315,7 @@ class ReplicaManager:
         `metadata.cluster.logged_settings`.
         """
         self._logged = logged
-        with self._files.fs.truncating_late():
-            yield
+        yield
         self._logged = None
         self._starting_configs.clear()
 

@@ -37,7 +37,7 @@ The modules:
     formats     segment, sidecar, offset_index, snapshot_manifest, leader_epochs, histories
     writing     syncing, write_queue, early_writes, closed_writes, snapshot_install
     reading     reading, scrub, time_check
-    opening     recovery, extent, late_truncation
+    opening     recovery, extent
     deleting    retention, removal
     shared      files, file_system, config, errors
 """

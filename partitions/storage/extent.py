@@ -34,6 +34,8 @@ class Replayed(NamedTuple):
 
     seal: Seal | None
     terms: Terms
+    durable: int = 0
+    """The file is durable up to this byte, and the log can be opened without the rest."""
 
 
 def restore(segment: Segment, row: CatalogRow) -> Replayed:
@@ -45,17 +47,18 @@ def restore(segment: Segment, row: CatalogRow) -> Replayed:
     return Replayed(row.seal, {index: (term, offset) for index, term, offset in row.terms})
 
 
-def replay(segment: Segment, strict: int, row: CatalogRow | None = None) -> Replayed:
+def replay(segment: Segment, strict: int, row: CatalogRow | None, trusted: int) -> Replayed:
     """Load a segment's `.raft` file, up to its first invalid byte. The part that the summary `row`
     (from `log.catalog`) covers is not read.
 
     Raises CorruptLog if a byte before position `strict` is invalid, since the file was durable up
-    to there.
+    to there. The log is durable up to the entry `trusted`.
     """
-    seal, terms = restore(segment, row) if row else Replayed(None, {})
+    seal, terms, _ = restore(segment, row) if row else Replayed(None, {})
     begin, size = segment.side_size, segment.sidecar.size()
     data = segment.files.read(segment.raft_path, size - begin, begin)
     end = len(sidecar.MAGIC) if not begin and data.startswith(sidecar.MAGIC) else 0
+    needed = 0
     for after, record in sidecar.decode(data, segment.salt, end):
         if not _take(segment, record, terms):
             break
@@ -65,6 +68,8 @@ def replay(segment: Segment, strict: int, row: CatalogRow | None = None) -> Repl
             seal = seal._replace(max_timestamp=record.max_timestamp)
         segment.tables.written(record, data, end)
         end = after
+        if _is_needed(record, trusted):
+            needed = begin + end
         segment.tables.grown(begin + end)
     valid, durable = min(size, begin + end), max(strict, begin)
     if valid < durable:
@@ -73,7 +78,21 @@ def replay(segment: Segment, strict: int, row: CatalogRow | None = None) -> Repl
             f"durable up to byte {durable}. This replica must not vote"
         )
     segment.side_size = valid
-    return Replayed(seal, terms)
+    return Replayed(seal, terms, max(durable, needed))
+
+
+def _is_needed(record: Record, trusted: int) -> bool:
+    """Return whether a record was written before the entry `trusted` became durable."""
+    match record:
+        case ZeroEntry() | Term() | Aborted():
+            return record.index <= trusted
+        case Truncate(first, _, _):
+            return first <= trusted
+        case Start():
+            return record.previous_index <= trusted
+        case Seal():
+            return record.last_index < trusted
+    return False
 
 
 def _take(segment: Segment, record: Record, terms: Terms) -> bool:

@@ -10,13 +10,11 @@ is durable.
 from __future__ import annotations
 
 import errno
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Callable, Sequence
 from functools import partial
 from threading import Lock
 from typing import cast
 
-from partitions.storage.late_truncation import LateFile, LateTruncations
 from partitions.storage.write_queue import WriteQueue
 from raftlog.disk.access import DENIED, cure
 from raftlog.errors import CorruptLog, Inaccessible
@@ -188,7 +186,6 @@ class PartitionFileSystem:
         self.free_bytes = fs.free_bytes
         self.total_bytes = fs.total_bytes
         self.volume = partial(volume_of, fs)
-        self._late: LateTruncations | None = None
         self.queues: dict[str, WriteQueue] = {}
         """By path, for each active segment that has had direct writes."""
 
@@ -201,23 +198,6 @@ class PartitionFileSystem:
         if queue is not None:
             queue.finish()
 
-    @contextmanager
-    def truncating_late(self) -> Iterator[None]:
-        """Postpone the real truncation of files until the context exits (`late_truncation`).
-
-        Use it only while the broker starts, before other threads use the files.
-        """
-        late = self._late = LateTruncations()
-        try:
-            yield
-            self._truncate_now("")
-        finally:
-            self._late, late.is_over = None, True
-
-    def _truncate_now(self, under: str) -> None:
-        if self._late is not None:
-            self._late.finish(self._fs.open, under)
-
     def open(self, path: str, *, create: bool = False) -> PartitionFile:
         self.finish_writes(path)
         try:
@@ -225,8 +205,6 @@ class PartitionFileSystem:
         except OSError as error:
             _raise_if_ours(error, path, "cannot be opened", _UNREADABLE)
             raise
-        if self._late is not None:
-            file = LateFile(file, path, self._late)
         return PartitionFile(file, path)
 
     def try_open(self, path: str) -> PartitionFile:
@@ -266,8 +244,6 @@ class PartitionFileSystem:
             raise
 
     def rename(self, old: str, new: str) -> None:
-        self._truncate_now(old)
-        self._truncate_now(new)
         try:
             self._fs.rename(old, new)
         except OSError as error:
@@ -280,11 +256,8 @@ class PartitionFileSystem:
         except OSError as error:
             _raise_if_ours(error, path, "cannot be removed")
             raise
-        if self._late is not None:
-            self._late.forget(path)
 
     def rmtree(self, path: str) -> None:
-        self._truncate_now(f"{path}/")
         try:
             self._fs.rmtree(path)
         except OSError as error:

@@ -17,6 +17,9 @@ or a torn write:
 
 The caller replays the truncated entries from the write-ahead log. Those parts of sidecars that
 `log.catalog` summarizes are not read now; they are verified when they are first read.
+
+After a failed sync, the page cache shows bytes that the disk lacks, and on ext4 it does not help to
+overwrite them. So whatever is not known to be durable is truncated before it is written again.
 """
 
 from __future__ import annotations
@@ -45,7 +48,7 @@ from partitions.storage.snapshot_manifest import (
     decode_states,
 )
 from partitions.storage.states.log_states import LogStates, StatesSnapshot
-from partitions.storage.syncing import Detail, decode_detail
+from partitions.storage.syncing import RECENT_BYTES, Detail, decode_detail
 from partitions.storage.tables.catalog import CATALOG_NAME, Catalog, CatalogRow
 from raftlog.core import decode_configuration, encode_configuration
 from raftlog.errors import CorruptLog
@@ -218,6 +221,7 @@ def load_log(
     compacted = open_compacted(files, path, manifest.segments if manifest else ())
     start, tier = _log_start(meta, manifest, compacted), manifest.tier if manifest else NO_TIER
     # Files are only changed now: all durable data is verified, the rest can be truncated.
+    _write_again(loader.unproven)
     _trim_files(segments[-1], claims, _name(segments[-1].log_path) in names)
     if used == FORMER_NAME:  # the next job keeps it, and not the one that was too new
         files.fs.rename(f"{path}/{used}", f"{path}/{RECENT_NAME}")
@@ -227,6 +231,7 @@ def load_log(
     unsynced = segments if target is None else segments[-1:]
     if detail is not None and not claims and _is_as_recorded(segments[-1], detail):
         unsynced = []
+    unsynced = unsynced + [each for each, _ in loader.unproven]
     loaded = Loaded(
         birth, meta, segments, runs, start, states, unsynced, superseded, compacted, catalog, tier
     )
@@ -377,6 +382,8 @@ class _Loader:
     rows: Mapping[int, CatalogRow]
     detail: Detail | None
     target: int | None
+    unproven: list[tuple[Segment, int]] = field(default_factory=list)
+    """The loaded segments whose sidecars may not be durable from this byte on."""
 
     def load(self, starts: Sequence[Start]) -> tuple[list[Segment], Terms, bool]:
         """Load the consecutive segments that `starts` describe. Return them, the entries at which
@@ -414,7 +421,11 @@ class _Loader:
         detail, target = self.detail, self.target
         needed = target is None or segment.first_index <= target
         strict = detail.side_size if detail and needed and detail.base == segment.base else 0
-        said = replay(segment, strict, row)
+        # After a snapshot, not even the first record is durable until there is a checkpoint.
+        trusted = target if target is not None and (detail or needed) else -1
+        said = replay(segment, strict, row, trusted)
+        if target is not None and said.durable < segment.side_size:
+            self.unproven.append((segment, said.durable))
         size = segment.file.size() if has_batches else 0
         if target is not None and not is_last and not is_sealed(said, upto, size):
             raise CorruptLog(f"{self._why_unsealed(segment)}. This replica must not vote")
@@ -441,6 +452,17 @@ class _Loader:
 
 def _continues(before: Segment, start: Start) -> bool:
     return start.previous_index == before.last_index and start.base == before.end_offset
+
+
+def _write_again(unproven: Sequence[tuple[Segment, int]]) -> None:
+    """Write each sidecar's records from a position on into new blocks. A crash may lose them."""
+    for segment, position in unproven:
+        side = segment.sidecar
+        records = side.pread(segment.side_size - position, position)
+        side.truncate(position)
+        side.pwrite([records], position)
+        if 2 * len(records) > RECENT_BYTES:  # too many to verify if the file is closed unsynced
+            side.sync()
 
 
 def _trim_files(active: Segment, claims: bool, has_batches: bool) -> None:

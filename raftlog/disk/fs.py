@@ -18,7 +18,7 @@ from raftlog.buffers import drop_bytes
 from raftlog.disk.access import explain
 from raftlog.errors import DiskFailed
 from raftlog.only_reads import only_reads
-from raftlog.seams import FileSystem
+from raftlog.seams import File, FileSystem
 from raftlog.system import VECTORS_MAX, write_at
 from raftlog.system.direct_writes import write_direct
 from raftlog.system.files import start_write_back
@@ -288,6 +288,18 @@ def replace_file(fs: FileSystem, name: str, data: bytes) -> None:
         file.close()
     fs.rename(f"{name}.new", name)
     _sync(name, lambda: fs.sync_directory(""))
+
+
+def sync_or_truncate(file: File, former_size: int) -> None:
+    """Sync a file that no start repairs. If that fails, truncate what was appended, and raise.
+
+    Otherwise the next process would write to blocks that never reach the disk.
+    """
+    try:
+        file.sync()
+    except OSError:
+        file.truncate(former_size)
+        raise
 
 
 def _sync(name: str, sync: Callable[[], None]) -> None:

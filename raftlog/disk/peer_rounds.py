@@ -16,6 +16,7 @@ from typing import Final, NamedTuple
 
 from crc32c import crc32c
 
+from raftlog.disk.fs import sync_or_truncate
 from raftlog.disk.known_peers import ENTRIES_MAX
 from raftlog.errors import DiskFailed
 from raftlog.seams import FileSystem
@@ -55,12 +56,12 @@ def write_rounds(fs: FileSystem, rounds: Mapping[int, PeerRound], *, sync: bool 
     Raises OSError, and DiskFailed after a failed sync.
     """
     with closing(fs.open(FILE_NAME, create=True)) as file:
-        is_new = not file.size()
+        size = file.size()
         file.pwrite([b"".join([_encode(*each) for each in rounds.items()])], 0)
         try:
             if sync:
-                file.sync()
-            if sync and is_new:
+                sync_or_truncate(file, size)
+            if sync and not size:
                 fs.sync_directory("")
         except OSError as error:
             raise DiskFailed(f"{FILE_NAME}: {error}") from error

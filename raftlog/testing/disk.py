@@ -11,7 +11,8 @@ seed and calls give the same disk:
   independent of each other; a rename between two directories happens in both or in neither.
   Syncing a file does not sync its name.
 - A failed sync makes nothing durable, and (as Linux does) forgets that the pages are dirty: a
-  second sync succeeds and still leaves them at risk, until they are written again.
+  second sync succeeds and still leaves them at risk, until they are written again. A block whose
+  first write-back failed stays lost even then, unless it was first truncated away or evicted.
 
 `kill()` ends the process only: everything stays as the page cache shows it, still at risk.
 Files opened before a crash or kill refuse every use.
@@ -114,7 +115,9 @@ class VirtualFile:
         """
         self.pwrite(buffers, offset)
         page_bytes, end = self._disk.page_bytes, offset + sum(map(len, buffers))
-        self._inode.cold.update(range(-(-offset // page_bytes), end // page_bytes))
+        pages = range(-(-offset // page_bytes), end // page_bytes)
+        self._inode.cold.update(pages)
+        self._inode.unwritten.difference_update(pages)
         self._disk.direct_bytes += end - offset
 
     def _write_within_capacity(self, data: Buffer, offset: int) -> None:
@@ -148,8 +151,9 @@ class VirtualFile:
     def pread_once(self, length: int, offset: int) -> bytes:
         """Read bytes, and then evict their pages from the page cache."""
         self._from_disk(length, offset)
-        self._inode.cold.update(self._inode.pages(length, offset))
-        return self._read(length, offset)
+        data = self._read(length, offset)
+        self._inode.evict(self._inode.pages(length, offset))
+        return data
 
     def _is_cold(self, length: int, offset: int) -> bool:
         return not self._inode.cold.isdisjoint(self._inode.pages(length, offset))
@@ -295,7 +299,7 @@ class VirtualDisk:
                 node.cold.clear()
             elif node is not None:
                 pages = node.pages(len(node.content), 0)
-                node.cold.update(p for p in pages if share >= 1 or self.random.random() < share)
+                node.evict([p for p in pages if share >= 1 or self.random.random() < share])
 
     def size(self, path: str) -> int:
         """Length of a file in bytes."""

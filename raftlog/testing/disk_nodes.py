@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from random import Random
 
 from raftlog.types import Buffer
@@ -23,6 +24,9 @@ class Inode:
     `at_risk` and `forgotten` map a page to its durable bytes, which are shorter than a page, or
     empty, where the durable file ended. The kernel no longer counts a forgotten page as dirty, so
     only a new write moves it back to `at_risk`.
+
+    If the failed sync was the first of the page's block, the page is also `unwritten`: as on ext4
+    of Linux 6.12, no write makes it durable until it was truncated away or has left the cache.
     """
 
     __slots__ = (
@@ -32,9 +36,11 @@ class Inode:
         "durable_size",
         "forgotten",
         "forgotten_size",
+        "freed",
         "modified_ms",
         "page_bytes",
         "unreadable",
+        "unwritten",
     )
 
     def __init__(self, page_bytes: int) -> None:
@@ -47,6 +53,9 @@ class Inode:
         self.forgotten_size: int | None = None
         """The file's size when its sync failed. A later sync makes the size durable only if it was
         set again since, even to the same value."""
+        self.unwritten: set[int] = set()
+        self.freed: set[int] = set()
+        """The pages that were truncated away since the last sync, and so get new blocks."""
         self.unreadable = False
         self.cold: set[int] = set()
         """The pages that are not in the page cache, so that reading them waits for the disk."""
@@ -124,15 +133,32 @@ class Inode:
         present = len(self.content)
         if size < present:
             self._touch(size, present)
+            gone = range(-(-size // self.page_bytes), -(-present // self.page_bytes))
+            self.freed.update(gone)
+            self.unwritten.difference_update(gone)
             del self.content[size:]
             self.forgotten_size = None
         elif size > present:
             self.write(bytes(size - present), present)
 
+    def evict(self, pages: Iterable[int]) -> None:
+        """Drop pages from the page cache. An unwritten one then reads as zeros, unless it is
+        dirty."""
+        for page in pages:
+            self.cold.add(page)
+            if page in self.unwritten and page not in self.at_risk:
+                self.unwritten.remove(page)
+                first = page * self.page_bytes
+                end = min(first + self.page_bytes, len(self.content))
+                self.content[first:end] = bytes(end - first)
+
     def synced(self) -> None:
         """Make the file durable, as a successful fdatasync does, except pages whose earlier sync
         failed."""
+        for page in self.unwritten:
+            self.forgotten[page] = b""
         self.at_risk.clear()
+        self.freed.clear()
         size = len(self.content)
         if size != self.forgotten_size:
             self.durable_size = size
@@ -142,6 +168,8 @@ class Inode:
         """Mark the dirty pages as clean without making them durable, as a failed fdatasync does."""
         for page, old in self.at_risk.items():
             self.forgotten.setdefault(page, old)
+            if (not old or page in self.freed) and page * self.page_bytes < len(self.content):
+                self.unwritten.add(page)
         self.at_risk.clear()
         if len(self.content) != self.durable_size:
             self.forgotten_size = len(self.content)
@@ -159,6 +187,8 @@ class Inode:
             content.extend(bytes(size - len(content)))
         self.at_risk = {}
         self.forgotten = {}
+        self.unwritten.clear()
+        self.freed.clear()
         self.forgotten_size = None
         self.durable_size = size
 
@@ -175,8 +205,8 @@ class Inode:
 
     def _crash_page(self, page: int, old: bytes, random: Random) -> None:
         # The new page survives in 40% of crashes, is lost in 40%, and is torn in 20%: only its
-        # first `kept` bytes are new.
-        fate = random.random()
+        # first `kept` bytes are new. An unwritten page is always lost.
+        fate = 0.5 if page in self.unwritten else random.random()
         if fate < 0.4:
             return
         first = page * self.page_bytes

@@ -15,13 +15,18 @@ from __future__ import annotations
 import errno
 from collections import deque
 from collections.abc import Callable, Iterable
-from contextlib import closing
+from contextlib import closing, suppress
 from typing import Final
 
 from raftlog.seams import File, FileSystem
 from raftlog.volumes import usable_bytes
 from raftlog.wal.closed_file import close_segment
-from raftlog.wal.format import SPARE, encode_segment_header
+from raftlog.wal.format import (
+    SEGMENT_HEADER_BYTES,
+    SPARE,
+    decode_segment_header,
+    encode_segment_header,
+)
 from raftlog.wal.recovery import file_name
 from raftlog.wal.state import WalSegment
 
@@ -149,7 +154,7 @@ class Spares:
         if len(self._ready) < keep and segment.capacity <= self._segment_bytes:
             segment.file = self._fs.open(f"{self._directory}/{segment.name}")
             try:
-                self._fill(segment.file, segment.file.size())
+                self._fill(segment.file, _cut_to_durable(segment))
             except OSError as error:
                 if error.errno not in NO_SPACE:
                     raise
@@ -212,3 +217,18 @@ class Spares:
             segment.file.close()
         self._ready.clear()
         self._retired.clear()
+
+
+def _cut_to_durable(segment: WalSegment) -> int:
+    """Truncate a retired segment to the blocks that are known to be on the disk; return its size.
+
+    An earlier process may have failed to sync the others, and writes to them would be lost too.
+    """
+    allocated, size = 0, segment.file.size()
+    with suppress(ValueError):
+        if header := decode_segment_header(segment.file.pread(SEGMENT_HEADER_BYTES, 0)):
+            allocated = header.size
+    durable = min(size, max(segment.end, allocated))
+    if durable < size:
+        segment.file.truncate(durable)
+    return durable

@@ -64,6 +64,10 @@ class Witness:
         self.round = max(claims)
         """Group commits up to this number are recorded as durable. It is 0 if none is."""
         self._slot = claims.index(self.round)
+        if content and not self.round:
+            # Its first sync may have failed, and no later write to those blocks would be durable.
+            self._file.truncate(0)
+            content = b""
         if len(content) < SLOTS * SLOT_BYTES:
             # Allocated now, so that later records need no disk space.
             self._file.pwrite([bytes(SLOTS * SLOT_BYTES - len(content))], len(content))

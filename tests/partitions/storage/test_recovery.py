@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
+from dataclasses import replace
 from pathlib import Path
 from random import Random
 
@@ -10,10 +12,13 @@ import pytest
 from partitions.records import parse_header
 from partitions.storage import PartitionLog
 from raftlog.disk.fs import OsFileSystem
-from raftlog.errors import CorruptLog
+from raftlog.errors import CorruptLog, DiskFailed
+from raftlog.testing.disk import VirtualDisk
 from raftlog.types import EntryKind
-from tests.partitions.storage.kit import CREATION, PATH, TINY, Modelled, append_some
+from tests.partitions.storage.kit import CREATION, PATH, TINY, Modelled, append_some, random_step
+from tests.partitions.storage.references.follower import Follower
 from tests.partitions.storage.test_log import filled, fresh
+from tests.soak import first
 
 
 def test_an_older_segment_of_the_same_name_is_not_the_checkpoints() -> None:
@@ -55,6 +60,50 @@ def test_what_a_killed_process_left_in_the_cache_is_synced_with_the_next_checkpo
         model.save()
         model.crash()
         model.check()
+
+
+@pytest.mark.parametrize("has_catalog", [False, True])
+@pytest.mark.parametrize("seed", first(6, range(100)))
+def test_start_after_a_failed_sync_makes_the_log_durable(seed, has_catalog) -> None:
+    random = Random(seed)
+    config = replace(TINY, segment_bytes=random.choice((700, 5000)))
+    model = Modelled(VirtualDisk(random, page_bytes=512), config, has_catalog=has_catalog)
+    for _ in range(8):
+        for _ in range(random.randrange(8)):
+            random_step(model, random)
+        for _ in range(random.choice((0, 20))):  # They fill a block of the sidecar.
+            model.append(model.make(EntryKind.CONTROL))
+        model.disk.fail_sync(random.randint(1, 3))
+        with suppress(OSError):
+            model.save()
+        model.disk.faults.pending.clear()
+        model.crash(kill=True)
+        if random.random() < 0.7:
+            model.save()
+        model.crash()
+        model.check()
+
+
+def test_first_sidecar_after_a_snapshot_survives_a_failed_sync() -> None:
+    follower = Follower(groups=1).warm_up()
+    disk, partition = follower.disk, follower.partitions[1]
+    disk.on_sync = lambda path: path.endswith("4.raft") and disk.fail_sync()
+    partition.send_snapshot()
+    with suppress(DiskFailed, OSError):
+        follower.run()
+        follower.engine.checkpoint(partition.group)
+        follower.run()
+    assert disk.faults.raised
+    disk.on_sync = len
+    disk.kill()
+    follower.start()
+    partition.append(10)
+    follower.run()
+    follower.engine.checkpoint(partition.group)
+    follower.run()
+    disk.crash()
+    follower.start()
+    assert partition.log.last() == partition.last
 
 
 def test_a_producer_table_of_a_branch_that_was_cut_off_does_not_count() -> None:

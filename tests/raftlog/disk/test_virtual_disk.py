@@ -140,6 +140,30 @@ def test_written_again_after_a_failed_sync() -> None:
         assert _after_crash(disk) == b"n" * PAGE
 
 
+@pytest.mark.parametrize("had_block", [False, True])
+@pytest.mark.parametrize(
+    ("between", "is_kept"),
+    [
+        pytest.param(lambda disk, file: None, False, id="nothing"),
+        pytest.param(lambda disk, file: file.truncate(2 * PAGE - 1), False, id="one byte cut"),
+        pytest.param(lambda disk, file: file.truncate(PAGE), True, id="truncated"),
+        pytest.param(lambda disk, file: disk.evict(), True, id="evicted"),
+    ],
+)
+def test_block_whose_first_write_back_failed_stays_lost(between, is_kept, had_block) -> None:
+    disk = _durable_file(1, b"o" * PAGE * (1 + had_block))
+    file = disk.open("f")
+    file.truncate(PAGE)
+    file.pwrite([b"n" * PAGE], PAGE)
+    disk.fail_sync()
+    with pytest.raises(OSError, match="injected"):
+        file.sync()
+    between(disk, file)
+    file.pwrite([b"n" * PAGE, b"end"], PAGE)
+    file.sync()
+    assert _after_crash(disk) == b"o" * PAGE + (b"n" if is_kept else b"\0") * PAGE + b"end"
+
+
 def test_cut_and_grown_again_after_a_failed_sync() -> None:
     """The size is what it was when the sync failed, but it was changed since."""
     for seed in range(40):

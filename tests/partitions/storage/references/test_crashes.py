@@ -90,6 +90,11 @@ def recover(follower: Follower, way: str, random: Random) -> None:
             follower.start()
         disk.crash()
     ends = restart(follower)
+    if way == "checkpoints":
+        for partition in follower.partitions.values():
+            follower.engine.checkpoint(partition.group)
+        follower.run()
+        follower.engine.close()
     if way != "power":
         disk.crash()
         assert restart(follower) == ends
@@ -131,6 +136,7 @@ def test_a_failure_of_every_sync(seed: int) -> None:
             story(follower, seed)
         except (DiskFailed, OSError):
             recover(follower, "kill", Random(number))
+            recover(follower, "checkpoints", Random(number))
         else:
             assert number > 30
             return
