@@ -15,13 +15,14 @@ from partitions.api.framework.gather import Gather
 from partitions.api.transactions.errors import OPEN, shown
 from partitions.api.transactions.services import TransactionServices
 from partitions.coordinators.runtime.open_changes import Producer
+from partitions.coordinators.transactions.coordinator import MARKERS_US
 from partitions.coordinators.transactions.transaction import BUMPS_EPOCH
 from partitions.errors import ErrorCode
 from partitions.security import Operation, transaction_resource
 from partitions.wire import end_txn as schema
 from raftlog.tasks import Call
 
-TIMEOUT_US = 5_000_000
+TIMEOUT_US = MARKERS_US
 FENCED_VERSION, ABORTABLE_VERSION = 2, 4
 EPOCH_VERSION = 5
 """From this version, an EndTxn response has the producer epoch for the next transaction

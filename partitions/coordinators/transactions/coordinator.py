@@ -43,6 +43,8 @@ that a timely EndTxn still counts."""
 AGAIN_US = 1_000_000
 """If a write that the coordinator makes on its own, such as an abort, is refused, it is retried
 after this pause."""
+MARKERS_US = 5_000_000
+"""A commit succeeds this long after its decision, even if markers are still missing."""
 LIVE_BYTES_MAX = 64 * 1024 * 1024
 """When the current records (the latest value of each key) in one partition of `__transaction_state`
 exceed this size, new transactional ids are refused."""
@@ -122,6 +124,9 @@ class TransactionCoordinator(PartitionCoordinator):
         """Transactions that have all their markers, but whose Complete record is not committed."""
         self._awaiting_markers: dict[str, list[Done]] = {}
         """The callbacks of `after_commit_markers`, by transactional id."""
+        self._marker_timers = Deadlines[str](
+            reactor, lambda name, _: self._answer_commits(name), PAUSED_US
+        )
         self._unfinished: list[tuple[str, Transaction]] = []
         """Loaded transactions that are open or need markers, to be resumed on activation."""
         self._rewound_at = last_rewind(replica.histories)
@@ -171,6 +176,7 @@ class TransactionCoordinator(PartitionCoordinator):
 
     def _drop(self) -> None:
         self._timers.clear()
+        self._marker_timers.clear()
         self._queues.close()
         while self._awaiting_markers:
             for done in self._awaiting_markers.popitem()[1]:
@@ -256,9 +262,13 @@ class TransactionCoordinator(PartitionCoordinator):
         """
         finished = self._finished[name] = transaction.finish(known, self._reactor.wall_ms())
         self._write_finished(name, finished)
+        self._marker_timers.forget(name)
+        self._answer_commits(name)
+        self._queues.release(name)
+
+    def _answer_commits(self, name: str) -> None:
         for done in self._awaiting_markers.pop(name, ()):
             done(ErrorCode.NONE)
-        self._queues.release(name)
 
     def _write_finished(self, name: str, finished: Transaction) -> None:
         def written(error: ErrorCode) -> None:
@@ -474,7 +484,14 @@ class TransactionCoordinator(PartitionCoordinator):
         self, name: str, producer: Producer, commits: bool, version: int, done: OnProducer
     ) -> None:
         """Handle EndTxn: commit or abort the transaction. `done` is called when the decision is
-        committed, before the markers are written."""
+        committed, before the markers are written. That also holds for a repeated request."""
+        decided = self.get(name)
+        if decided is not None and decided.is_ending and decided.commits is commits:
+            finished = transaction.finish(decided, decided.updated_ms)
+            if transaction.is_repeated(finished, producer, version):
+                successor = Producer(finished.producer_id, finished.epoch)
+                self._answer(ErrorCode.NONE, lambda error: done(error, successor))
+                return
 
         def run() -> None:
             known = self.get(name)
@@ -492,6 +509,7 @@ class TransactionCoordinator(PartitionCoordinator):
     def after_commit_markers(self, name: str, done: Done) -> None:
         """Call `done` once no commit marker of the transactional id is missing, maybe at once.
 
+        The wait ends MARKERS_US after the decision, however often the client repeats its request.
         If the coordinator closes first, `done` gets NOT_COORDINATOR. The client then repeats its
         request at the next coordinator, where it waits for the markers too.
         """
@@ -500,6 +518,8 @@ class TransactionCoordinator(PartitionCoordinator):
             done(ErrorCode.NONE)
         else:
             self._awaiting_markers.setdefault(name, []).append(done)
+            age_us = 1000 * max(0, self._reactor.wall_ms() - known.updated_ms - 1)  # rounded down
+            self._marker_timers.set(name, self._reactor.now_us() + max(0, MARKERS_US - age_us))
 
     # --- expiry
 

@@ -237,7 +237,7 @@ def end(
     If there is no transaction, the request raises INVALID_TXN_STATE. From version 2 on, an abort
     succeeds instead, and leads to CompleteAbort with the next epoch.
     """
-    if known is not None and _is_repeated(known, producer, version):
+    if known is not None and is_repeated(known, producer, version):
         if commits and not known.commits and version >= BUMPS_EPOCH:
             # A client repeats only what it sent, so it was the coordinator that aborted.
             raise _fenced(known, producer)
@@ -263,7 +263,7 @@ def end(
     return finish(_with_next_epoch(empty, version, fresh_id), now_ms)
 
 
-def _is_repeated(known: Transaction, producer: Producer, version: int) -> bool:
+def is_repeated(known: Transaction, producer: Producer, version: int) -> bool:
     """Return whether an EndTxn request refers to the transaction that has completed last, and so is
     a retry."""
     if not known.is_complete or known.epoch > LAST_EPOCH:

@@ -201,6 +201,32 @@ def test_a_commit_waits_some_seconds_for_its_markers(version, outage, monkeypatc
     cluster.run(story())
 
 
+@pytest.mark.parametrize("version", [1, 2])
+@pytest.mark.parametrize("coordinator_moves", [False, True])
+def test_repeated_commit_succeeds_when_the_first_would(version, coordinator_moves, monkeypatch):
+    world = World(version)
+    cluster = world.cluster
+
+    async def story():
+        await world.begin()
+        await world.write(0, b"paid")
+        assert world.producer.timeout_s * 1_000_000 < end_txn.TIMEOUT_US
+        with monkeypatch.context() as patch:
+            patch.setattr(MarkerWriter, "write", lambda *given: given[-1](NOT_LEADER))
+            due_us = cluster.reactor.now_us() + end_txn.TIMEOUT_US
+            ending = cluster.spawn(world.producer.end(commits=True))
+            await cluster.sleep(1_500_000)
+            if coordinator_moves:
+                await cluster.leader(TRANSACTION_STATE, 0).stop()
+            await ending
+            assert due_us <= cluster.reactor.now_us() < due_us + 1_000_000
+        await world.write(0, b"next")
+        await world.producer.end(commits=True)
+        return await world.committed()
+
+    assert cluster.run(story()) == {b"paid", b"next"}
+
+
 def test_a_marker_that_gets_no_answer_goes_to_the_next_leader(monkeypatch):
     world = World(2)
     cluster = world.cluster
