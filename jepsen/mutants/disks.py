@@ -146,8 +146,10 @@ def keep_the_reserve_from_coordinators(patch: Patch) -> None:
 
 @mutant()
 def let_coordinators_take_the_reserve(patch: Patch) -> None:
-    """Plant a bug: coordinators write until the disk is too full to replicate."""
-    patch.setattr(DiskGuard, "_admits_coordinator", DiskGuard.takes_internal)
+    """Plant a bug: coordinators write into the space that compactions and a start need."""
+    patch.setattr(
+        DiskGuard, "takes_internal", lambda self, size: self._allows(size, self.minimum() // 8, 0)
+    )
 
 
 @mutant()

@@ -15,7 +15,6 @@ import structlog
 
 from metadata.input.text import hint
 from metadata.settings import TopicConfig
-from partitions.internal_topics import INTERNAL_TOPICS
 from partitions.replicas.manager import ReplicaManager
 from partitions.replicas.offline import offline_if_damaged
 from partitions.replicas.replica import PartitionReplica
@@ -258,10 +257,8 @@ class Compactions:
             error.wait(partial(self._has_read, each))
             return
         # On a nearly full disk, compactions may go down to a quarter of the minimum, because they
-        # free more than they take. The coordinators' must not stop replication (see `full_disk`).
+        # free more than they take (see `full_disk`).
         floor = settings.free_bytes_min // (4 if self._manager.disk.is_tight else 1)
-        if replica.topic in INTERNAL_TOPICS:
-            floor = max(floor, self._manager.disk.replication_reserve())
         job = CompactionJob(
             directory=replica.log.path,
             sources=sources,

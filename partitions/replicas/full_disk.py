@@ -5,14 +5,10 @@ writer stops while its share of a minimum (`log.dirs.free.bytes.min`) is still f
 
 - At the minimum, clients stop (also those of the key-value store), as do imports and the copying of
   new replicas.
-- At nine sixteenths, the coordinators of groups and transactions stop, so that they never stop
-  replication; nor may the compaction of their topics. If something else has taken the disk to
-  replication's limit, nothing is left to protect, and they go on. This depends on no count of
-  their writes, so a restart grants nothing.
 - At half of it, followers and the creation of replicas stop. Their Raft groups continue with the
   other replicas.
-- At three eighths, all writes to internal topics and transaction markers stop. Below replication's
-  limit, they also leave what a start needs: one segment of the write-ahead log.
+- At three eighths, groups and transactions stop: all writes to internal topics, and transaction
+  markers. They also leave what a start needs: one segment of the write-ahead log.
 - At a quarter, work stops that frees more than it takes: compactions, short snapshots, and the
   key-value store's snapshots.
 
@@ -173,21 +169,12 @@ class DiskGuard:
             raise KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, self._nearly_full())
 
     def _admits_coordinator(self, size: int) -> bool:
-        is_at_limit, floor = not self.replication_reserve(), self._free_bytes_min * 9 // 16
-        if self.takes_internal(size) if is_at_limit else self._allows(size, floor, _INTERNAL):
+        if self.takes_internal(size):
             self.stops_coordinators = False
         elif not self.stops_coordinators:
             self.stops_coordinators = True
             log.error("disk too full for groups and transactions", directory=self._directory)
         return not self.stops_coordinators
-
-    def replication_reserve(self) -> int:
-        """Return the free bytes that replication needs, or 0 if it has reached its limit.
-
-        It stops up to two appends above half of the minimum, and a restart forgets `full`.
-        """
-        limit = self._free_bytes_min * 33 // 64
-        return 0 if self.full or self._free_bytes < limit else limit
 
     def takes_internal(self, size: int) -> bool:
         """Admit `size` bytes of an internal topic or of transaction markers, if they fit."""

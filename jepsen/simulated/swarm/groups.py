@@ -190,19 +190,14 @@ class FullDisks(_Script):
         raise ClientError.of(ErrorCode.REQUEST_TIMED_OUT, "the share group accepts no record")
 
     async def _flood(self, draw: FullDisksDraw, findings: Findings) -> None:
-        """Commit until it is refused. Brokers must then still replicate if they did, start, and
-        delete a topic."""
+        """Commit until it is refused. Brokers must then still start, and delete a topic."""
         cluster, client = self.cluster, self.cluster.client()
         client.patience_us = US
-        replicating = [each for each in cluster.running() if not each.broker.manager.disk.full]
         try:
             for number in range(RESERVE_BYTES // 4000):
                 await offsets.commit(client, f"{number:04000}", {PARTITION: 1})
         except ClientError:
             findings.checked["floods of commits"] += 1
-        # A leader with more space may go on until its followers stop, as in any other topic.
-        if len(set(draw.shares)) == 1 and any(x.broker.manager.disk.full for x in replicating):
-            findings.add("unavailable-majority", f"commits have stopped replication with {draw}")
         for broker in cluster.running():
             if broker.disk.free_bytes() < RESERVE_BYTES // 4:
                 findings.add("unavailable-majority", f"commits have filled a disk with {draw}")

@@ -62,6 +62,10 @@ from partitions.errors import ErrorCode, KafkaError
 from raftlog.only_reads import only_reads
 from raftlog.seams import Reactor
 
+REFUSAL_PAUSE_US = 500_000
+"""Members of a classic group learn this much later that its record was refused, as on a full disk.
+They rejoin at once, so the group would otherwise rebalance without a pause."""
+
 RETRY_US = 1_000_000
 """If a group's records could not be appended to `__consumer_offsets`, the write is retried after
 this time."""
@@ -273,13 +277,16 @@ class Classic(CoordinatedGroup):
     def gone(self) -> bool:
         return self.machine.gone or (self.machine.idle and self.machine.snapshot() is None)
 
-    def settle(self) -> None:
-        """Send the JoinGroup and SyncGroup responses that the group's state machine has queued, and
-        then write the records that it has queued."""
+    def settle(self, pause_us: int = 0) -> None:
+        """Send the JoinGroup and SyncGroup responses that the group's state machine has queued,
+        after `pause_us`, and write the records that it has queued."""
         persists = []
         for effect in self.machine.effects():
             if isinstance(effect, Persist):
                 persists.append(effect)
+            elif pause_us:
+                answer = partial(effect.ticket.answered, effect)
+                self._host.reactor.call_at(self._now_us() + pause_us, answer)
             else:
                 effect.ticket.answered(effect)
         for persist in persists:
@@ -289,7 +296,7 @@ class Classic(CoordinatedGroup):
     def _persist(self, persist: Persist) -> None:
         def done(error: ErrorCode) -> None:
             self.machine.persisted(self._now_us(), persist.token, error)
-            self.settle()
+            self.settle(REFUSAL_PAUSE_US if error else 0)
 
         change = self.record(persist.snapshot)
         if change.value is None or self._host.may_write(len(change.value)):

@@ -44,7 +44,7 @@ def test_no_deleted_offset_comes_back():
     ("mutant", "script", "draw", "finding"),
     [
         ("keep-the-reserve-from-coordinators", FullDisks, LOW, "a group is stopped"),
-        ("let-coordinators-take-the-reserve", FullDisks, LOW, "commits have stopped replication"),
+        ("let-coordinators-take-the-reserve", FullDisks, LOW, "commits have filled a disk"),
         ("overlook-pending-offsets", Deletions, [OPEN], "UNSTABLE_OFFSET_COMMIT"),
         ("know-topics-by-name-alone", Deletions, [REFUSED], "gives 50 for -1"),
     ],

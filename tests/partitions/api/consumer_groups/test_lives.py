@@ -316,6 +316,25 @@ def test_a_deletion_that_is_refused_leaves_the_group_as_it_was() -> None:
     assert (joined.error_code, joined.generation_id) == (0, 3), "generations go on"
 
 
+def test_refused_assignment_is_answered_after_a_pause() -> None:
+    services, replica = coordinating()
+    client = Client(services)
+    client.send(11, 2, join_request())
+    services.reactor.advance(4_000_000)
+    ((_, joined),) = client.receive()
+    replica.refusal = KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, "the disk is full")
+    sync = wire.sync_group.SyncGroupRequest(
+        group_id="g", generation_id=joined.generation_id, member_id=joined.member_id
+    )
+    client.send(14, 2, sync)
+    go_on(services)
+    services.reactor.advance(400_000)
+    assert not client.receive()
+    services.reactor.advance(200_000)
+    ((_, answer),) = client.receive()
+    assert answer.error_code == ErrorCode.NOT_COORDINATOR
+
+
 def test_members_are_heard_before_a_stall_is_held_against_them() -> None:
     """A broker that stood still finds timers and heartbeats at once, timers first."""
     services, _ = coordinating(group_record("g"))

@@ -71,7 +71,7 @@ def test_health_says_that_groups_have_stopped(quorate, simulated):
     simulated.run(client.create_topic("t", 12, 3))
     simulated.run(offsets.commit(client, "g", position))
     for broker in simulated.running():
-        free = int(0.54 * broker.broker.manager.disk_space().minimum)
+        free = int(0.37 * broker.broker.manager.disk_space().minimum)
         broker.disk.capacity_bytes = broker.disk.root.used_bytes() + free
     wait(simulated, 3 * US)
     client.patience_us = 3 * US
