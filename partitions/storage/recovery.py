@@ -229,9 +229,8 @@ def load_log(
     _remove_others(files, path, names, segments, tabled, compacted)
     _update(catalog, rows, segments)
     unsynced = segments if target is None else segments[-1:]
-    if detail is not None and not claims and _is_as_recorded(segments[-1], detail):
+    if detail and not (claims or loader.unproven) and _is_as_recorded(segments[-1], detail):
         unsynced = []
-    unsynced = unsynced + [each for each, _ in loader.unproven]
     loaded = Loaded(
         birth, meta, segments, runs, start, states, unsynced, superseded, compacted, catalog, tier
     )
