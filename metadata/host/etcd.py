@@ -170,7 +170,10 @@ async def start(
             tls=context,
         )
     )
-    nursery.start_soon(follow_files, [context])
+    if context is not None and protection.followed:  # it may share files with the member's port
+        protection.followed.append(context)
+    else:
+        nursery.start_soon(follow_files, [context])
     return url
 
 

@@ -53,6 +53,8 @@ class Protection:
         precedence over the name in the client's TLS certificate."""
         self.accepting: TlsContext | None = None
         self.dialling: TlsContext | None = None
+        self.followed: list[TlsContext] = []
+        """The contexts that `follow_files` renews together."""
         self.required = True
         self.tls: Tls | None = None
         """The options that a member was opened with."""
@@ -67,6 +69,7 @@ class Protection:
             made.dialling = TlsContext(
                 _options(tls), ssl.CERT_REQUIRED, server=False, check_hostname=True
             )
+            made.followed = [made.dialling]
         return made
 
     @classmethod
@@ -82,6 +85,7 @@ class Protection:
             made.dialling = TlsContext(
                 _options(tls), ssl.CERT_REQUIRED, server=False, check_peer=made.check
             )
+            made.followed = [made.accepting, made.dialling]
             made.required, made._names_users = not tls.optional, tls.client_cert_auth
         return made
 
@@ -119,7 +123,7 @@ class Protection:
 
     async def follow_files(self) -> NoReturn:
         """Reload the certificates whenever their files are renewed, until cancelled."""
-        await follow_files((self.accepting, self.dialling))
+        await follow_files(self.followed)
 
     # --- PeerTls
 

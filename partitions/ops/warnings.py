@@ -49,8 +49,10 @@ def of_certificates(
     Listeners usually share certificates, so those with the same expiry date share one warning.
     """
     listeners: dict[tuple[str, str], list[str]] = {}
+    problems = set()
     for port in ports:
-        if port.problem:
+        if port.problem and port.problem not in problems:
+            problems.add(port.problem)
             text = f"broker {node}: the former certificate stays in use; correct {port.problem}"
             yield HealthWarning(HealthCause.CERTIFICATE_REFUSED, text)
         for what, end_s in (("the certificate", port.own), ("a trusted certificate", port.trusted)):

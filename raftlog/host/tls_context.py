@@ -1,14 +1,16 @@
 """Builds the TLS context of a listener or client from PEM files and texts, and reloads it.
 
 When the files have changed, new connections get a new context, and established ones keep theirs.
-If a file is broken, or peers would refuse its certificate, the previous context stays in use.
+If a file is broken, or peers or clients would refuse its certificate, the previous context stays in
+use, on every listener that reads this file.
 """
 
 from __future__ import annotations
 
+import os
 import re
 import ssl
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from contextlib import AbstractContextManager, suppress
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
@@ -17,7 +19,7 @@ from typing import Final, NamedTuple, NoReturn
 import trio
 
 from raftlog import system
-from raftlog.engine.network.certificates import EXPIRES_SOON, parse_certificate
+from raftlog.engine.network.certificates import EXPIRES_SOON, Certificate, parse_certificate
 from raftlog.errors import Misconfigured, PeerFault
 from raftlog.host.threads import in_thread
 from raftlog.host.tls_session import TlsSession
@@ -90,6 +92,14 @@ class _Material(NamedTuple):
     trusted: str
 
 
+class _Renewal(NamedTuple):
+    """A context that was built from changed files, and is not in use yet."""
+
+    material: _Material
+    context: ssl.SSLContext
+    passes_peers: bool
+
+
 class TlsContext:
     """Holds a listener's current `ssl.SSLContext`, for either incoming or outgoing connections."""
 
@@ -115,57 +125,87 @@ class TlsContext:
         self._options, self._listener = options, options.listener
         self._check_hostname = check_hostname
         self._verification, self._server, self._alpn = verification, server, alpn
-        self._material = self._read()
+        self._material = self._read({})
         self.problem = ""
         """Why the changed key or certificate files are not in use, or "" if they are."""
         self.current = self._make(self._material, server, verification)
         self._check_peer = check_peer
-        self._has_passed = not self._objection(self._material)
+        self._has_passed = not self._peers_objection(self._material)
         self.expiry = self._expiry()
         """Of the current context's certificates."""
         self._has_warned = False
         self._check_expiry()
 
-    def refresh(self) -> None:
-        """Read the files again, and rebuild the context if they changed. This may run in a
-        thread."""
-        try:
-            material = self._read()
-            if material == self._material:
-                self.problem = ""
-                self._check_expiry()
-                return
-            renewed = self._make(material, self._server, self._verification)
-            objection = self._objection(material)
-            if objection and self._has_passed:
-                self._refuse(self._own_name, f"peers would refuse the new certificate: {objection}")
-            self.current, self._material, self._has_passed = renewed, material, not objection
-            self.expiry, self._has_warned = self._expiry(), False
-            self._check_expiry()
-        except Misconfigured as error:
-            if str(error) != self.problem:
-                self.problem = str(error)
-                log.error("the former certificate stays in use", reason=self.problem)
+    def _renewal(self, texts: dict[str, str], refused: dict[str, str]) -> _Renewal | None:
+        """Build and test a context if the files have changed. Raise Misconfigured for a broken
+        file, and add those that fail a test to `refused`, with the reason."""
+        material = self._read(texts)
+        if material == self._material:
+            return None
+        context = self._make(material, self._server, self._verification)
+        objection, blamed = self._peers_objection(material), self._changed(material)
+        renewal = _Renewal(material, context, not objection)
+        if objection and self._has_passed:
+            problem = f"with the new content, peers would refuse this side: {objection}"
+        elif objection := self._clients_objection(material):
+            problem = f"clients would refuse the new certificate: {objection}"
+            blamed = self._options.own
         else:
-            self.problem = ""
-            log.info("certificates were read again", listener=self._listener)
+            return renewal
+        for path in _paths(blamed):
+            refused.setdefault(path, self._message(_names(blamed), problem))
+        return renewal
+
+    def _adopt(self, renewal: _Renewal, refused: dict[str, str]) -> str:
+        """Use the renewed context, unless one of its changed files is refused: then return why."""
+        for path in _paths(self._changed(renewal.material)):
+            if path in refused:
+                return refused[path]
+        self._material, self.current, self._has_passed = renewal
+        self.expiry, self._has_warned = self._expiry(), False
+        log.info("certificates were read again", listener=self._listener)
+        return ""
 
     @property
     def verifies(self) -> bool:
         """Whether connections request a certificate from the other side."""
         return self._verification != ssl.CERT_NONE
 
-    @property
-    def _own_name(self) -> str:
-        return " and ".join([each.name for each in self._options.own])
-
-    def _objection(self, material: _Material) -> str:
-        """Shake hands with ourselves in memory, and return why that fails, or "" if it works."""
+    def _peers_objection(self, material: _Material) -> str:
+        """Return why a peer with the same files would refuse this side, or ""."""
         if self._check_peer is None:
             return ""
+        return self._try_handshake(material, ssl.CERT_REQUIRED, self._check_peer)
+
+    def _clients_objection(self, material: _Material) -> str:
+        """Return why clients that accept the present certificate would refuse the new one, or "".
+
+        Their CAs are unknown here, so the issuer is taken on trust. That leaves the dates, the key
+        usage, and an intermediate certificate that the present file has, and the new one lacks.
+        """
+        new, present = material.own, self._material.own
+        if not self._server or new == present:
+            return ""
+        if not _issuers(new, new + material.trusted):
+            for issuer in _certificates(_issuers(new, present)):
+                if not issuer.self_signed:
+                    return f"the file lacks the intermediate certificate {issuer.subject}"
+        to_new, to_present = [
+            self._try_handshake(_Material(own, _anchors(own)), ssl.CERT_NONE)
+            for own in (new, present)
+        ]
+        return "" if to_present else to_new
+
+    def _try_handshake(
+        self,
+        material: _Material,
+        client_auth: ssl.VerifyMode,
+        check: Callable[[TlsSession], None] = lambda _: None,
+    ) -> str:
+        """Shake hands with ourselves in memory, and return why that fails, or "" if it works."""
         sides = [
-            TlsSession(self._make(material, server, ssl.CERT_REQUIRED), server=server)
-            for server in (False, True)
+            TlsSession(self._make(material, server, verification), server=server)
+            for server, verification in ((False, ssl.CERT_REQUIRED), (True, client_auth))
         ]
         data = b""
         try:
@@ -173,29 +213,39 @@ class TlsContext:
                 side.shake_hands(data)
                 data = side.take_output()
             for side in sides:
-                self._check_peer(side)
+                check(side)
         except PeerFault as error:
             return str(error)
         return ""
 
-    def _refuse(self, name: str, problem: str) -> NoReturn:
+    def _message(self, name: str, problem: str) -> str:
         where = f" (listener {self._listener})" if self._listener else ""
-        raise Misconfigured(f"{name}{where}: {problem}")
+        return f"{name}{where}: {problem}"
+
+    def _refuse(self, name: str, problem: str) -> NoReturn:
+        raise Misconfigured(self._message(name, problem))
 
     # --- files
 
-    def _read(self) -> _Material:
-        own = "\n".join(map(self._content, self._options.own))
-        return _Material(own, self._content(self._options.trusted))
+    def _changed(self, material: _Material) -> tuple[Pem, ...]:
+        own = self._options.own if material.own != self._material.own else ()
+        return own if material.trusted == self._material.trusted else (*own, self._options.trusted)
 
-    def _content(self, source: Pem) -> str:
+    def _read(self, texts: dict[str, str]) -> _Material:
+        """Read the files, except those whose content `texts` has already, and add them to it."""
+        own = "\n".join([self._content(each, texts) for each in self._options.own])
+        return _Material(own, self._content(self._options.trusted, texts))
+
+    def _content(self, source: Pem, texts: dict[str, str]) -> str:
         name, location = source.name, source.location
         if source.text or not location:
             return source.text
         try:
-            return self._options.read(location)
+            if location not in texts:
+                texts[location] = self._options.read(location)
         except ValueError as error:
             self._refuse(name, f"cannot read {error}")
+        return texts[location]
 
     # --- contexts
 
@@ -224,7 +274,7 @@ class TlsContext:
         return context
 
     def _load_own(self, context: ssl.SSLContext, own: str) -> None:
-        name = self._own_name
+        name = _names(self._options.own)
         certificate = _CERTIFICATE.search(own)
         if "PRIVATE KEY-----" not in own or certificate is None:
             self._refuse(name, "it needs a private key and its certificate, both in PEM format")
@@ -284,15 +334,36 @@ class TlsContext:
             context.set_ciphers(":".join(older.values()) + _NEVER)
 
 
-async def follow_files(contexts: Iterable[TlsContext | None]) -> NoReturn:
+def refresh(contexts: Sequence[TlsContext]) -> None:
+    """Read each file once, and renew the contexts whose files have changed. This may run in a
+    thread.
+
+    All are tested before any is renewed, so that none serves a file that another one refuses.
+    """
+    texts: dict[str, str] = {}
+    refused: dict[str, str] = {}
+    renewals, problems = {}, dict.fromkeys(contexts, "")
+    for each in contexts:
+        try:
+            renewals[each] = each._renewal(texts, refused)
+        except Misconfigured as error:
+            problems[each] = str(error)
+    logged = {"", *[each.problem for each in contexts]}
+    for each in contexts:
+        renewal = renewals.get(each)
+        each.problem = each._adopt(renewal, refused) if renewal else problems[each]
+        each._check_expiry()
+    for problem in sorted({each.problem for each in contexts} - logged):
+        log.error("the former certificate stays in use", reason=problem)
+
+
+async def follow_files(contexts: Collection[TlsContext | None]) -> NoReturn:
     """Reload the key and certificate files of `contexts` every few seconds, in a thread, until
-    cancelled."""
-    followed = list(filter(None, contexts))
-    while followed:
+    cancelled. Unless there are none, more may be added to the collection meanwhile."""
+    while any(contexts):
         await trio.sleep(READ_AGAIN_S)
-        for context in followed:
-            with suppress(OSError):  # no thread or descriptor now: the next time
-                await in_thread(context.refresh)
+        with suppress(OSError):  # no thread or descriptor now: the next time
+            await in_thread(lambda: refresh([each for each in contexts if each]))
     await trio.sleep_forever()
 
 
@@ -306,12 +377,35 @@ def openssl_name(suite: str) -> str:
     return (cipher if exchange == "RSA" else f"{exchange}_{cipher}").replace("_", "-")
 
 
-def _first_end(pem: str) -> datetime | None:
-    ends = []
+def _names(sources: Iterable[Pem]) -> str:
+    return " and ".join([each.name for each in sources])
+
+
+def _paths(sources: Iterable[Pem]) -> list[str]:
+    return [os.path.abspath(each.location) for each in sources if each.location]
+
+
+def _certificates(pem: str) -> list[Certificate]:
+    found = []
     for certificate in _CERTIFICATE.findall(pem):
         with suppress(ValueError):  # OpenSSL has accepted it, so it must not stop a start.
-            ends.append(parse_certificate(ssl.PEM_cert_to_DER_cert(certificate)).expires)
-    return min(ends, default=None)
+            found.append(parse_certificate(ssl.PEM_cert_to_DER_cert(certificate)))
+    return found
+
+
+def _issuers(own: str, among: str) -> str:
+    """Return those certificates of `among` that the first one of `own` names as its issuer."""
+    name, texts = _certificates(own)[0].issuer, _CERTIFICATE.findall(among)
+    return "\n".join([pem for pem in texts for each in _certificates(pem) if each.subject == name])
+
+
+def _anchors(own: str) -> str:
+    """Return the issuer of a chain's first certificate, or else that certificate itself."""
+    return _issuers(own, own) or _CERTIFICATE.findall(own)[0]
+
+
+def _first_end(pem: str) -> datetime | None:
+    return min([each.expires for each in _certificates(pem)], default=None)
 
 
 def _problem(own: str, options: TlsOptions, error: OSError) -> str:

@@ -49,6 +49,7 @@ class Certificate(NamedTuple):
     expires: datetime
     self_signed: bool
     """True if the issuer equals the subject."""
+    issuer: str = ""
 
 
 def parse_certificate(der: bytes) -> Certificate:
@@ -61,7 +62,7 @@ def parse_certificate(der: bytes) -> Certificate:
         _, _, issuer, validity, subject, *_ = fields  # serial number, algorithm: not needed
         _, (kind, _, end) = _elements(validity[2])
         expires = _time(kind, end.decode("ascii"))
-        return Certificate(_name(subject[2]), expires, self_signed=issuer[1] == subject[1])
+        return Certificate(_name(subject[2]), expires, issuer[1] == subject[1], _name(issuer[2]))
     except (IndexError, StopIteration) as error:
         raise ValueError(
             "the data is not a certificate in DER format: a field is missing"

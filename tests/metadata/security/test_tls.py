@@ -200,3 +200,27 @@ async def test_files_that_cannot_be_used_are_named(
     with pytest.raises(metadata.Misconfigured, match=problem):
         async with metadata.open(tmp_path / "m", where[0], where, tls=tls):
             pass
+
+
+async def test_etcds_api_serves_no_certificate_that_members_refuse(
+    tmp_path, certificates, monkeypatch
+):
+    monkeypatch.setattr("raftlog.host.tls_context.READ_AGAIN_S", 0.05)
+    both = tmp_path / "both.pem"
+
+    def renew(tls):
+        (tmp_path / "new").write_text(
+            Path(tls.key_file).read_text() + Path(tls.cert_file).read_text()
+        )
+        (tmp_path / "new").replace(both)
+
+    renew(member := certificates.member())
+    tls = replace(member, cert_file=str(both), key_file=str(both))
+    async with opened(tmp_path, addresses(1), {"tls": tls}) as stores:
+        await until(lambda: stores)
+        address = split((await stores[0].serve_etcd(addresses(1)[0])).removeprefix("https://"))
+        former = await trio.to_thread.run_sync(ssl.get_server_certificate, address)
+        with capture_logs() as logs:
+            renew(certificates.client("no-member"))
+            await until(lambda: any("stays in use" in line["event"] for line in logs))
+        assert await trio.to_thread.run_sync(ssl.get_server_certificate, address) == former

@@ -26,7 +26,7 @@ from partitions.security.authorizer import ANONYMOUS, Principal
 from partitions.server.host.tls import BrokerTls, ClientTls
 from raftlog.engine.network.certificates import EXPIRES_SOON
 from raftlog.errors import Misconfigured, PeerFault
-from raftlog.host.tls_context import openssl_name
+from raftlog.host.tls_context import openssl_name, refresh
 from raftlog.host.tls_socket import TlsSocket
 from tests.node_certificates import issue
 
@@ -258,17 +258,17 @@ def test_changed_files_are_used_and_broken_ones_are_not(tmp_path: Path) -> None:
     texts = {"ssl__keystore__key": "", "ssl__keystore__certificate__chain": ""}
     tls = BrokerTls(settings(**texts, ssl__keystore__location=str(own))).clients["CLIENTS"].context
     first = tls.current
-    tls.refresh()
+    refresh([tls])
     assert tls.current is first
     with capture_logs() as logs:
         for content in ("", KEY, KEY + CHAIN[:200]):
             own.write_text(content)
-            tls.refresh()
-            tls.refresh()
+            refresh([tls])
+            refresh([tls])
             assert tls.current is first
     assert len(logs) == 2, "each problem is logged once"
     own.write_bytes(AUTHORITY.issue_cert("localhost").private_key_and_cert_chain_pem.bytes())
-    tls.refresh()
+    refresh([tls])
     assert tls.current is not first
 
 
@@ -291,10 +291,9 @@ def test_a_certificate_that_peers_would_refuse_replaces_no_good_one(reason, vers
 
     def renew(leaf):
         leaf.private_key_and_cert_chain_pem.write_to_path(own)
-        contexts = tls.peers.accepting, tls.peers.dialling
+        contexts = tls.clients["CLIENTS"].context, tls.peers.accepting, tls.peers.dialling
         before = [each.current for each in contexts]
-        for each in contexts:
-            each.refresh()
+        refresh(contexts)
         (is_used,) = {each.current not in before for each in contexts}
         return is_used, [each.text for each in of_certificates(1, tls.expiries(), 0)]
 
@@ -305,6 +304,54 @@ def test_a_certificate_that_peers_would_refuse_replaces_no_good_one(reason, vers
     assert renew(issue(AUTHORITY, 1)) == (True, [])
 
 
+PUBLIC = trustme.CA()
+MIDDLE = PUBLIC.create_child_ca()
+PAST, FUTURE = datetime(2020, 1, 1, tzinfo=UTC), datetime(2049, 1, 1, tzinfo=UTC)
+
+
+def with_files(tmp_path, leaf):
+    own, trusted = tmp_path / "own.pem", tmp_path / "ca.pem"
+    leaf.private_key_and_cert_chain_pem.write_to_path(own)
+    trusted.write_text(CA)
+    texts = "ssl.keystore.key", "ssl.keystore.certificate.chain", "ssl.truststore.certificates"
+    files = {"ssl.keystore.location": str(own), "ssl.truststore.location": str(trusted)}
+    return BrokerTls(settings(**dict.fromkeys(texts, ""), **files)), own, trusted
+
+
+@pytest.mark.parametrize(
+    ("leaf", "reason"),
+    [
+        (MIDDLE.issue_cert("localhost"), ""),
+        (trustme.CA().issue_cert("localhost"), ""),
+        (issue(trustme.CA().create_child_ca()), ""),
+        (issue(PUBLIC, usages=[ExtendedKeyUsageOID.SERVER_AUTH]), ""),
+        (issue(PUBLIC, usages=[ExtendedKeyUsageOID.CLIENT_AUTH]), "purpose"),
+        (issue(MIDDLE), "lacks the intermediate"),
+        (MIDDLE.issue_cert("localhost", not_after=PAST), "has expired"),
+        (PUBLIC.issue_cert("localhost", not_after=PAST), "has expired"),
+        (PUBLIC.issue_cert("localhost", not_before=FUTURE), "not yet valid"),
+    ],
+)
+def test_a_certificate_for_clients_is_refused_only_if_certainly_broken(tmp_path, leaf, reason):
+    tls, own, _ = with_files(tmp_path, MIDDLE.issue_cert("localhost"))
+    context = tls.clients["CLIENTS"].context
+    former = context.current
+    leaf.private_key_and_cert_chain_pem.write_to_path(own)
+    refresh(tls._contexts())
+    assert (context.current is former) == bool(context.problem) == bool(reason)
+    assert reason in context.problem
+
+
+def test_a_refused_trust_store_is_named_once(tmp_path):
+    tls, _, trusted = with_files(tmp_path, issue(AUTHORITY, 1))
+    PUBLIC.cert_pem.write_to_path(trusted)
+    with capture_logs() as logs:
+        refresh(tls._contexts())
+    (warning,) = of_certificates(1, tls.expiries(), 0)
+    assert "ssl.truststore.location" in warning.text and "keystore" not in warning.text
+    assert len(logs) == 1
+
+
 def test_a_certificate_that_ends_soon_is_logged_once() -> None:
     leaf = AUTHORITY.issue_cert("localhost", not_after=datetime.now(UTC) + EXPIRES_SOON / 2)
     key = leaf.private_key_pem.bytes().decode()
@@ -312,7 +359,7 @@ def test_a_certificate_that_ends_soon_is_logged_once() -> None:
     with capture_logs() as logs:
         given = settings(ssl__keystore__key=key, ssl__keystore__certificate__chain=chain)
         tls = BrokerTls(given).clients["CLIENTS"].context
-        tls.refresh()
+        refresh([tls])
     assert [line["listener"] for line in logs] == ["CLIENTS", "PEER"]
 
 
@@ -337,7 +384,7 @@ def test_the_first_end_in_a_chain_is_told_and_follows_the_file(tmp_path: Path) -
     tls = BrokerTls(settings(ssl__keystore__location=str(keystore), **files))
 
     def told() -> int | None:
-        tls.clients["CLIENTS"].context.refresh()
+        refresh([tls.clients["CLIENTS"].context])
         (port,) = [each for each in tls.expiries() if each.listener == "CLIENTS"]
         assert port.trusted is not None
         assert port.trusted > ends[1].timestamp()
