@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import socket
 import ssl
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Awaitable, Callable
 from contextlib import ExitStack, suppress
 from functools import partial
@@ -392,20 +392,24 @@ async def serve_connections(
     """Accept connections, and `serve` each of them. Connections beyond `most` at a time are
     closed."""
     listener.setblocking(False)
+    held: Counter[str] = Counter()
 
-    async def run(sock: socket.socket) -> None:
+    async def run(sock: socket.socket, host: str) -> None:
+        held[host] += 1
         with sock:
             sock.setblocking(False)
             await serve(sock)
+        if left := held.pop(host) - 1:
+            held[host] = left
 
     async with trio.open_nursery() as nursery:
         while True:
             sock, peer = await accept(listener, lines)
             if len(nursery.child_tasks) < most:
-                nursery.start_soon(run, sock)
+                nursery.start_soon(run, sock, peer.rpartition(":")[0])
             else:
                 limit = f"{most} on this port" + (" (ulimit -n)" if most < GUESTS_MAX else "")
-                lines.warning("too many connections", peer=peer, limit=limit)
+                lines.too_many_connections(peer, limit, held)
                 sock.close()
 
 

@@ -18,6 +18,7 @@ log = get_logger()
 
 ADDRESS_LINES_MAX = 50
 LINES_MAX = 200
+HOSTS_NAMED = 3
 
 
 class Complaints:
@@ -44,6 +45,13 @@ class Complaints:
         reached."""
         if self._may(peer):
             log.error(event, peer=peer, **values)
+
+    def too_many_connections(self, peer: str, limit: str, held: Counter[str]) -> None:
+        """Log that `limit` refuses a connection. `held` counts the open ones by host: whoever
+        holds most is more likely at fault than `peer`."""
+        if self._may(peer):
+            most = ", ".join([f"{host} ({count})" for host, count in held.most_common(HOSTS_NAMED)])
+            log.warning("too many connections", peer=peer, limit=limit, most_held_by=most)
 
     def _may(self, peer: str) -> bool:
         return self._limit.may(peer.rpartition(":")[0])

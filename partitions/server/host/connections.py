@@ -7,6 +7,7 @@ middle of sending a request is.
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import NamedTuple, Protocol
@@ -74,7 +75,7 @@ class ServerConnections:
         """Closes idle connections. Scheduled only while there are connections."""
         self._rates = ConnectionRates()
         self.set_limits(limits)
-        self._by_address: dict[str, int] = {}
+        self.by_address: Counter[str] = Counter()
         self._seen: dict[WatchedConnection, _Seen] = {}
         self._present = 0
         self._opened = 0
@@ -137,7 +138,7 @@ class ServerConnections:
             return f"max.connections ({self.limits.total})"
         if (limit := self.limits.descriptors(self._present)) is not None:
             return limit
-        if self._by_address.get(address, 0) >= self.limits.per_address:
+        if self.by_address.get(address, 0) >= self.limits.per_address:
             return f"max.connections.per.ip ({self.limits.per_address})"
         if self._rates.is_over(address, self._reactor.now_us()):
             return "the address's quota (connection_creation_rate)"
@@ -152,15 +153,15 @@ class ServerConnections:
         self._present += 1
         self._opened += 1
         self._rates.opened(address, self._reactor.now_us())
-        self._by_address[address] = self._by_address.get(address, 0) + 1
+        self.by_address[address] += 1
         return self._opened
 
     def closed(self, address: str) -> None:
         """Stop counting a connection from this address against the limits."""
         self._present -= 1
-        left = self._by_address.pop(address) - 1
+        left = self.by_address.pop(address) - 1
         if left:
-            self._by_address[address] = left
+            self.by_address[address] = left
 
     def watch(self, connection: WatchedConnection) -> Callable[[], None]:
         """Close `connection` once it is idle for too long. Return a function that stops watching

@@ -289,7 +289,7 @@ class KafkaListener:
             refusal = self._shared.connections.refusal(address)
             if refusal is not None:
                 self._shared.connections.over_limit += 1
-                complaints.warning("too many connections", peer=peer, limit=refusal)
+                complaints.too_many_connections(peer, refusal, self._shared.connections.by_address)
                 sock.close()
                 continue
             number = self._shared.connections.opened(address)

@@ -248,6 +248,7 @@ async def test_connections_beyond_a_limit_are_closed_at_once_and_others_serve_on
                 await ask_versions(later)
     (line,) = [line for line in logs if line["event"] == "too many connections"]
     assert line["limit"].startswith(setting)
+    assert line["most_held_by"] == "127.0.0.1 (2)"
     assert connections.over_limit == 1
 
 
