@@ -22,6 +22,7 @@ class HealthCause(Enum):
     DEAD_LETTERS_STUCK = "dead_letters_stuck"
     CERTIFICATE = "certificate_expires"
     CERTIFICATE_REFUSED = "certificate_refused"
+    CLOCK_SKEW = "clock_skew"
     FORMER_ADDRESS = "former_address"
     STALE_DIRECTORY = "old_copy"  # the released spelling
     MOVE = "move_stuck"

@@ -2,12 +2,17 @@
 
 from __future__ import annotations
 
+from typing import TYPE_CHECKING
+
 import click
 
 from cli.input.completion import complete_brokers
 from cli.shared_options import Target, output_option, target_options, wait_option
-from cli.terminal.output import echo, emit_json
+from cli.terminal.output import echo, emit_json, note
 from partitions.tools.errors import Failed
+
+if TYPE_CHECKING:
+    from partitions.client import Client
 
 
 @click.command(
@@ -35,13 +40,23 @@ def can_stop(
     caught up, and is connected to the others that stay. Exits with 0 if nothing needs the broker,
     and otherwise with 1.
 
-    The check reserves nothing, so stop only one broker at a time.
+    The check reserves nothing, so stop only one broker at a time. It warns if the broker's
+    certificate expires or its file is broken, which does not change the exit code.
     """
     from partitions.stop_risks import by_reason
+    from partitions.tools.admin.broker_views import certificate_warnings
     from partitions.tools.admin.connecting import run
-    from partitions.tools.admin.redundancy import TOO_FEW_REPLICAS, risks
+    from partitions.tools.admin.redundancy import TOO_FEW_REPLICAS, Risk, risks
 
-    found = run(target, risks, broker, wait_s, strict=not ignore_unreplicated)
+    async def check(client: Client) -> tuple[list[Risk], list[str]]:
+        found = await risks(client, broker, wait_s, strict=not ignore_unreplicated)
+        return found, await certificate_warnings(client, broker)
+
+    found, warnings = run(target, check)
+    for text in warnings:
+        note(f"quorate: warning: {text}")
+    if warnings:
+        note("quorate: with an expired or refused certificate, a stopped broker may not rejoin")
     lasting = sum(risk.cause == TOO_FEW_REPLICAS for risk in found)
     needing = len(found) - (lasting if ignore_unreplicated else 0)
     rows = [risk._asdict() for risk in found]

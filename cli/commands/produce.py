@@ -96,11 +96,18 @@ class Tally:
         self.failed += 1
         reason = clients.told(error)
         self.kinds.add(TimedOut if "TIMED_OUT" in error.name() else type_of(error.code()))
-        if error.name() == "INVALID_RECORD":  # librdkafka drops the broker's message
+        # librdkafka drops the broker's message, and may report a bad timestamp as INVALID_RECORD.
+        if error.name() in ("INVALID_RECORD", "INVALID_TIMESTAMP"):
             self.advice = (
-                "a compacted topic needs keys, and one that checks schemas needs --value-schema "
-                "or --key-schema; a delay topic needs a time that it can read, within delay.max.ms"
+                "timestamps must be near the broker's clock (message.timestamp.after.max.ms and "
+                "before.max.ms): check this machine's clock, and `quorate cluster health`"
             )
+            if error.name() == "INVALID_RECORD":
+                self.advice += (
+                    "; a compacted topic needs keys, and one that checks schemas needs "
+                    "--value-schema or --key-schema; a delay topic needs a time that it can read, "
+                    "within delay.max.ms. `quorate client list` names the broker's own error"
+                )
         elif error.name() == "POLICY_VIOLATION":
             self.advice = (
                 "a topic that is being mirrored or restored takes no producers until "

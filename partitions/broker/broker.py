@@ -52,6 +52,7 @@ from partitions.delays.replicas import DelayPartitions
 from partitions.health_causes import HealthWarning
 from partitions.internal_topics import INTERNAL_TOPICS
 from partitions.ops import outages
+from partitions.ops.clocks import ClockWatch
 from partitions.ops.health import CertificateExpiry
 from partitions.ops.high_watermarks import HighWatermarks
 from partitions.ops.slow_broker import SlowBroker
@@ -299,6 +300,11 @@ class Broker:
             dial_failure=host.transport.dial_failure,
             refuses=host.transport.refuses,
         )
+        self._clocks = ClockWatch(
+            reactor=reactor,
+            rpc=rpc,
+            brokers=lambda: image().brokers if self.control.is_controller() else (),
+        )
         self._set_hooks()
         self._recover(fs, properties, recovered)
 
@@ -404,6 +410,7 @@ class Broker:
         self.manager.start_timers()
         self._isr.start()
         self._links.start()
+        self._clocks.start()
         self.watchdog.start()
         self._check_stranded_later()
 
@@ -484,6 +491,7 @@ class Broker:
                 )
             ),
             *of_certificates(node, self.certificates(), now_s),
+            *self._clocks.warnings(),
             *of_addresses(node, self.peers.outdated()),
             *of_share_groups(
                 *(node, self.metadata.image, self.services.share_leader),

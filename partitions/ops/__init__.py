@@ -17,6 +17,7 @@ timeouts are in `partitions.server.host.admin`; everything here is synchronous.
 - `health` decides whether the broker is ready. `warnings` describes what is wrong although the
   broker works, and `outages` which requests it would reject now. `slow_broker` warns about long
   pauses of the event loop.
+- `clocks` compares the clocks of the brokers.
 - `http` parses HTTP, and `endpoints` answers each path, with `membership` for `/cluster` and
   `stopping` for `/can-stop`.
 

@@ -161,6 +161,18 @@ async def _describe_health(
     return await unless_lacking(client.request(broker, request))
 
 
+async def certificate_warnings(client: Client, node: int) -> list[str]:
+    """Return what a running broker finds wrong with its certificates, or why the handshake with it
+    fails. A broker that does not respond has none."""
+    if (address := client.routes.brokers.get(node)) is None:
+        return []
+    said = await connecting.ask(client, address, step_s(ASK_S, client.timeout_s), _describe_health)
+    if isinstance(said, ClientError):
+        return [f"broker {node} at {said}"] if said.failure is FailureStage.SETTINGS else []
+    causes = HealthCause.CERTIFICATE.value, HealthCause.CERTIFICATE_REFUSED.value
+    return [each.message for each in said.warnings if each.cause in causes] if said else []
+
+
 def _broken_links(node: int, answer: object) -> list[str]:
     if (
         not isinstance(answer, wire.describe_health.DescribeHealthResponse)

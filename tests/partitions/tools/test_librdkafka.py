@@ -188,6 +188,8 @@ def test_records_that_were_not_answered_in_time_name_where_to_look() -> None:
     ("code", "advice"),
     [
         (KafkaError.INVALID_RECORD, "needs keys, .* needs --value-schema"),
+        (KafkaError.INVALID_RECORD, "clock"),
+        (KafkaError.INVALID_TIMESTAMP, "clock"),
         (KafkaError.POLICY_VIOLATION, "mirrored or restored .* `quorate mirror promote`"),
     ],
 )

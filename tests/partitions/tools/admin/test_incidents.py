@@ -6,6 +6,7 @@ import pytest
 
 from cli.exits import ExitCode
 from partitions.ops import slow_broker
+from partitions.ops.health import CertificateExpiry
 from partitions.replicas.broken_links import LinkWatch
 from partitions.testing.network import address_of
 from raftlog.metrics.pauses import Pauses
@@ -40,6 +41,33 @@ def test_long_pauses_that_fill_a_quarter_of_a_minute_are_a_warning(
     assert (counted(simulated), lines) == ({"broker_slow": 1}, ["broker slow"])
     wait(simulated, 35)
     assert not counted(simulated)
+
+
+def test_a_clock_that_is_over_a_minute_off_is_a_warning(quorate, simulated):
+    for node, seconds, words in (
+        (1, -10_800, "180 min behind"),
+        (2, 62, "1 min ahead"),
+        (3, 600, "10"),
+    ):
+        simulated.brokers[node].process.wall_skew_ms = seconds * 1000
+        wait(simulated, 6)
+        code, health = document(quorate, "cluster health")
+        (warning,) = health["warnings"]
+        assert warning.startswith(f"broker {node}: its clock is {words}")
+        assert (code, counted(simulated)) == (ExitCode.OK, {"clock_skew": 1})
+        simulated.brokers[node].process.wall_skew_ms = 0
+    simulated.brokers[1].process.wall_skew_ms = 58_000
+    wait(simulated, 6)
+    assert not counted(simulated)
+
+
+@pytest.mark.parametrize(("end", "problem"), [(1, ""), (None, "ssl.keystore.location: unreadable")])
+def test_can_stop_warns_of_that_brokers_certificate(quorate, simulated, end, problem):
+    ports = [CertificateExpiry("PEER", end, None, problem)]
+    simulated.brokers[2].broker.certificates = lambda: ports
+    result = quorate("broker", "can-stop", "2", "--wait", "1m")
+    assert result.code == ExitCode.OK and (problem or "has expired") in result.err
+    assert "certificate" not in quorate("broker", "can-stop", "1").err
 
 
 def test_a_broken_link_is_a_warning_that_changes_no_verdict(quorate, simulated):
