@@ -28,6 +28,7 @@ COLUMNS: Final = {
     "requests": "REQUESTS/S",
     "connections": "CONNECTIONS",
     "throttled": "THROTTLED",
+    "errors": "ERRORS",
     "writes": "WRITES",
     "reads": "READS",
     "software": "SOFTWARE",
@@ -60,6 +61,9 @@ def list_clients(
     that have disconnected in that time are listed too. CONNECTIONS are those open now, and new ones
     a second. THROTTLED is how long quotas have paused them. A broker sums up clients that are too
     many for it as (others). Topics that you may not describe are (hidden). JSON has all topics.
+
+    ERRORS counts those of logins, Produce and Fetch in the last minute, and every denied
+    permission, and names the last one. WRITES has only what was accepted.
 
     To slow a client down, set a quota. It covers all hosts with that user or client id:
 
@@ -127,6 +131,7 @@ def _cells(row: ClientRow) -> dict[str, str | None]:
     from partitions.tools.admin.clients import names
 
     new = row["new_connections_per_s"]
+    errors = "unknown" if row["errors"] is None else None
     return {
         **{column: text or None for column, text in names(row).items()},
         "connections": f"{row['connections']}" + (f" +{number(new)}/s" if new >= 0.1 else ""),
@@ -134,6 +139,7 @@ def _cells(row: ClientRow) -> dict[str, str | None]:
         "in": size(row["bytes_in_per_s"]),
         "out": size(row["bytes_out_per_s"]),
         "throttled": duration(row["throttled_ms"]) if row["throttled_ms"] else None,
+        "errors": f"{row['errors']:,} {row['last_error']}" if row["errors"] else errors,
         "writes": _topics(row["writes"]),
         "reads": _topics(row["reads"]),
     }

@@ -191,7 +191,7 @@ CONSUMER_GROUPS: list[ServedApi[GroupServices]] = [
     _api(ApiKey.LEAVE_GROUP, 0, 5, membership.leave),
     _api(ApiKey.SYNC_GROUP, 0, 5, membership.sync),
     _api(ApiKey.DESCRIBE_GROUPS, 0, 6, administration.describe, administration.refuse_describe),
-    _api(ApiKey.DESCRIBE_GROUP_ACTIVITY, 0, 0, activity.handle),
+    _api(ApiKey.DESCRIBE_GROUP_ACTIVITY, 0, 1, activity.handle),
     _api(ApiKey.LIST_GROUPS, 0, 5, administration.list_groups),
     _api(ApiKey.DELETE_GROUPS, 0, 3, administration.delete, administration.refuse_delete),
     _api(
@@ -311,7 +311,7 @@ ADMIN: list[ServedApi[AdminServices]] = [
     _api(ApiKey.DESCRIBE_ROOM_STATE, 0, 0, delays.describe_state),
     _api(ApiKey.IMPORT_ROOM_STATE, 0, 0, delays.import_state),
     _api(ApiKey.DESCRIBE_HEALTH, 0, 1, health.describe),
-    _api(ApiKey.LIST_CLIENTS, 0, 0, clients.handle),
+    _api(ApiKey.LIST_CLIENTS, 0, 1, clients.handle),
 ]
 SECURITY: list[ServedApi[SecurityServices]] = [
     _api(ApiKey.DESCRIBE_ACLS, 1, 3, acls.describe),

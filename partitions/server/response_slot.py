@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import struct
+from collections.abc import Sequence
 from typing import Any
 
 from partitions import wire
 from partitions.api import EncodedBody, ServedApi
+from partitions.api.framework.authorization import REFUSALS
 from partitions.api.framework.client_traffic import ClientUsage
 from partitions.api.security.authentication import BareToken
 from partitions.ops.requests import ApiCounters
@@ -18,6 +20,13 @@ from raftlog.types import Buffer
 SIZE_BYTES = 4
 """Every frame starts with its length as an int32, which takes this many bytes."""
 _PREFIX = struct.Struct(">ii").pack
+_COUNTED_APIS = frozenset(
+    {wire.ApiKey.PRODUCE, wire.ApiKey.IMPORT_BATCHES, wire.ApiKey.FETCH, wire.ApiKey.SHARE_FETCH}
+)
+"""Every error of these APIs counts for its client. Others have errors in their normal course.
+Logins count their own, since a client may not wait for the delayed response."""
+_DENIALS = frozenset([code.value for code in REFUSALS.values()])
+"""These errors count in every API: a client that lacks an ACL seldom gets as far as to Produce."""
 
 
 class Slot:
@@ -78,15 +87,23 @@ class Slot:
 def encoded(slot: Slot, body: Any, counters: ApiCounters) -> list[Buffer]:
     """Encode a response frame, and count its error codes. An invalid body raises an exception."""
     if type(body) is EncodedBody:
-        counters.note_codes(body.errors)
+        _count_errors(slot, body.errors, counters)
         return [_PREFIX(SIZE_BYTES + len(body.tail), slot.correlation_id), body.tail]
     if type(body) is BareToken:
         counters.note_codes([body.error_code] if body.error_code else [])
         token = body.auth_bytes
         return [] if token is None else [len(token).to_bytes(SIZE_BYTES, "big") + token]
     buffers = wire.encode_response(slot.api.key, slot.version, slot.correlation_id, body)
-    counters.note_codes(counters.find(body))
+    _count_errors(slot, counters.find(body), counters)
     return buffers
+
+
+def _count_errors(slot: Slot, codes: Sequence[int], counters: ApiCounters) -> None:
+    if codes:
+        counters.note_codes(codes)
+        for code in codes:
+            if slot.api.key in _COUNTED_APIS or code in _DENIALS:
+                slot.usage.count_error(code, slot.received_us)
 
 
 def with_throttle_time(body: Any, throttle_ms: int) -> Any:

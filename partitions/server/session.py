@@ -304,6 +304,8 @@ class KafkaSession:
             return 0, head
         (size,) = _SIZE(data, at)
         if not (0 if self._bare else HEADER_BYTES_MIN) <= size <= self._limits.request_bytes_max:
+            if size > self._limits.request_bytes_max and self._meter.user is not None:
+                self._count_error(ErrorCode.MESSAGE_TOO_LARGE)
             self._fail(size_error(data[at:], size, self._limits))
             return 0, 0
         if self._slots and not self._may_overlap(data, at):
@@ -679,9 +681,15 @@ class KafkaSession:
             self._accept(slot, VERSIONS.unsupported(), 0)
             return
         if key in BY_KEY and key not in self._apis:
+            self._count_error(ErrorCode.ILLEGAL_SASL_STATE)
             self._fail(f"{BY_KEY[key].key.name} {NOT_AUTHENTICATED}")
             return
         self._fail(unserved(key, version))
+
+    def _count_error(self, code: ErrorCode) -> None:
+        """Count a refusal for which the client gets a closed connection instead of a response."""
+        usage = self._meter.renew(None, self._meter.client_id)
+        usage.count_error(code.value, self._services.reactor.now_us())
 
     def _fail(self, reason: str) -> None:
         """Have the host close the connection, and cancel its requests. Later calls do nothing."""

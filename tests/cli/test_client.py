@@ -9,7 +9,7 @@ import pytest
 
 from cli.commands import client as command
 from cli.exits import ExitCode
-from partitions.client import Client, TopicPartition, records, topics
+from partitions.client import Client, ClientError, TopicPartition, records, topics
 from partitions.errors import ErrorCode, KafkaError
 from partitions.records import Record, build_batch
 from partitions.tools.admin import clients
@@ -62,6 +62,18 @@ def test_clients_are_summed_over_the_brokers_and_the_busiest_is_first(quorate, b
     titles, first, *_ = quorate("client", "list").out.splitlines()
     assert first[titles.index("CLIENT ID") :].startswith("bulk ")
     assert first[titles.index("WRITES") :].startswith("logs ")
+
+
+def test_errors_are_summed_over_the_brokers_and_the_latest_is_named(quorate, busy):
+    client = client_of(busy, "refused")
+    for number, size, time in (0, 2 << 20, 1), (2, 2 << 20, 1), (1, 1, 2**50):
+        batch = build_batch([Record(value=bytes(size))], base_timestamp=time)
+        busy.reactor.run_until(busy.reactor.now_us() + 1_000_000)
+        with pytest.raises(ClientError):
+            busy.run(records.produce(client, TopicPartition("logs", number), bytes(batch)))
+    row = listed(quorate, "--topic", "logs")[1]["refused"]
+    assert (row["errors"], row["last_error"]) == (3, "INVALID_TIMESTAMP")
+    assert " 3 INVALID_TIMESTAMP " in quorate("client", "list").out
 
 
 def test_a_topic_and_a_user_select_clients(quorate, busy):

@@ -6,6 +6,7 @@ import pytest
 
 from cli.exits import ExitCode
 from partitions import wire
+from partitions.client import topics
 from partitions.client.groups.share_consumer import JOINS, LEAVES, heartbeat
 from partitions.errors import ErrorCode
 from partitions.records import Record, build_batch
@@ -50,6 +51,7 @@ def test_the_rebalances_of_a_classic_group_are_counted_for_ten_minutes(quorate, 
     assert (found["count"], found["last"]["cause"]) == (6, "a member left")
     assert (found["last"]["member"], found["last"]["client_reason"]) == (member, NAME)
     text = quorate("group", "describe", "g").out
+    assert "3 x a member joined; 3 x a member left" in text and "under 1 s ago" in text
     assert "6 in the last" in text and f"{member} (client " in text and r"import\x1b[2J" in text
     broker.commit("g", {T0: 20})
     wait(broker.cluster, 601)
@@ -117,3 +119,14 @@ def test_what_a_broker_does_not_tell_is_unknown(quorate, broker, producer):
         "",
         True,
     )
+
+
+def test_an_offset_below_the_start_of_the_log_is_named(quorate, broker):
+    broker.commit("g", {T0: 25, T1: 40})
+    assert "MISSED" not in quorate("group", "describe", "g").out
+    broker.run(topics.trim(broker.client, {T0: 40, T1: 40}))
+    assert described(quorate, "g")["below_log_start"] == [
+        {"topic": "t", "partition": 0, "offset": 25, "start": 40, "missed": 15}
+    ]
+    result = quorate("group", "describe", "g")
+    assert (result.code, result.out.split()[-3:]) == (ExitCode.OK, ["25", "40", "15"])

@@ -91,6 +91,13 @@ _TRANSACTIONS = {
     "producer_id": "PRODUCER",
     "open_s": "OPEN S",
 }
+_BELOW_START = {
+    "topic": "TOPIC",
+    "partition": "PARTITION",
+    "offset": "OFFSET",
+    "start": "LOG START",
+    "missed": "MISSED",
+}
 _OUTCOME = {"outcome": "OUTCOME"}
 _TOPOLOGY = {"subtopology": "SUBTOPOLOGY", "sources": "SOURCES", "stores": "CHANGELOGS"}
 
@@ -180,7 +187,8 @@ def describe(
 
     If a group does not advance, see how often it has rebalanced and why, and the table of open
     transactions. One that holds `records` stops consumers with read_committed. One that holds a
-    `commit` of the group's offset keeps a new owner of the partition from starting.
+    `commit` of the group's offset keeps a new owner of the partition from starting. MISSED counts
+    the offsets that were deleted before the group had read them.
 
     The lag of a share group is the number of records that are not done yet. LOCKED counts the
     records that members have acquired now, and REDELIVERED those that had been delivered before.
@@ -237,6 +245,10 @@ def _emit(document: GroupDescription, members: bool) -> None:
             "table", rows, _WORKERS if document["type"] == GroupProtocol.STREAMS else _MEMBERS
         )
     echo()
+    if document["below_log_start"]:
+        echo("These offsets are below the start of the log: retention or a trim was faster.")
+        emit_rows("table", document["below_log_start"], _BELOW_START)
+        echo()
     if document["open_transactions"]:
         echo("Open transactions hold these partitions back (`quorate txn describe` tells more):")
         emit_rows("table", document["open_transactions"], _TRANSACTIONS)
@@ -250,8 +262,11 @@ def _rebalances(found: RebalancesRow | None) -> dict[str, str]:
     if found is None:
         return {"rebalances": "unknown: the coordinator does not tell"}
     lines = {"rebalances": f"{found['count']} in the last {duration(found['window_s'] * 1000)}"}
+    if causes := found["causes"]:
+        lines["causes"] = "; ".join([f"{each['count']} x {each['cause']}" for each in causes])
     if (last := found["last"]) is not None:
-        lines["last_rebalance"] = f"{duration(last['s_ago'] * 1000)} ago: {last['cause']}"
+        age = duration(last["s_ago"] * 1000) if last["s_ago"] else "under 1 s"
+        lines["last_rebalance"] = f"{age} ago: {last['cause']}"
         if last["member"]:
             lines["by_member"] = (
                 f"{last['member']} (client {last['client_id'] or '-'}, host {last['host'] or '-'})"

@@ -51,6 +51,7 @@ def _rows(services: AdminServices, shown: TopicFilter) -> Rows[schema.ListedClie
         return [schema.TopicRate(topic=t, byte_rate=size / seconds) for t, size in named.items()]
 
     for key, usage in sums.items():
+        age_us = services.reactor.now_us() - usage.last_error_us if usage.errors else 0
         yield schema.ListedClient(
             user=key.user,
             client_id=key.client_id,
@@ -65,5 +66,8 @@ def _rows(services: AdminServices, shown: TopicFilter) -> Rows[schema.ListedClie
             throttled_ms=usage.throttled_us // 1000,
             writes=rates(usage.written),
             reads=rates(usage.read),
+            errors=usage.errors,
+            last_error=usage.last_error,
+            last_error_age_ms=age_us // 1000,
         )
         yield from repeat(None, len(usage.written) + len(usage.read))

@@ -18,8 +18,11 @@ def handle(
     """Return a group's recent rebalances, and its offsets in open transactions."""
     services.access.require(context, Operation.DESCRIBE, group_resource(request.group_id))
     coordinator = services.groups.find(request.group_id)
-    count, window_us, last = coordinator.rebalance_log.recent(request.group_id)
+    count, window_us, last, causes = coordinator.rebalance_log.recent(request.group_id)
     response = schema.DescribeGroupActivityResponse(rebalances=count, window_ms=window_us // 1000)
+    response.causes = [
+        schema.RebalanceCount(cause=cause.value, times=n) for cause, n in causes.most_common()
+    ]
     if last is not None:
         response.last_age_ms = (services.reactor.now_us() - last.at_us) // 1000
         response.cause, response.client_reason = last.cause.value, last.client_reason

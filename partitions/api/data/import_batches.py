@@ -51,8 +51,6 @@ class _Import(Gather[schema.ImportBatchesResponse]):
         except KafkaError as error:
             fail(result, error.code, error.message)
             return result
-        size, usage = sum(len(p.records or b"") for p in wanted.partitions), self._context.usage
-        usage.count(usage.written, topic.name, size)
         result.partitions = [self._partition(topic, part) for part in wanted.partitions]
         return result
 
@@ -87,6 +85,8 @@ class _Import(Gather[schema.ImportBatchesResponse]):
         except KafkaError as error:
             fail(answer, error.code, error.message)
             return answer
+        usage = self._context.usage
+        usage.count(usage.written, topic.name, len(part.records or b"") if batches else 0)
         self.expect()
         answer.end = replica.end_offset
         if batches and not part.offset:  # the audit log has one line for each partition

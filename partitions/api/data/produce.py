@@ -77,9 +77,12 @@ _Part = schema.PartitionProduceResponse
 class _Unfinished:
     """An appended batch that awaits its commit. Until then, its result is REQUEST_TIMED_OUT."""
 
-    __slots__ = ("_answer", "_header", "_produce", "_topic")
+    __slots__ = ("_answer", "_header", "_produce", "_size", "_topic")
 
-    def __init__(self, produce: _Produce, topic: Topic, answer: _Part, header: BatchHeader) -> None:
+    def __init__(
+        self, produce: _Produce, topic: Topic, answer: _Part, header: BatchHeader, size: int
+    ) -> None:
+        self._size = size
         self._answer = answer
         self._header = header
         self._produce = produce
@@ -96,7 +99,7 @@ class _Unfinished:
             if outcome.error is not ErrorCode.NONE:
                 produce.note_refused(topic.name, self._answer.index, self._header, outcome.error)
             if not produce.done:
-                produce.fill(topic, self._answer, outcome)
+                produce.fill(topic, self._answer, outcome, self._size)
                 produce.arrived()
         except Exception as error:
             produce.fault(error)
@@ -106,6 +109,7 @@ class _Produce(Gather[schema.ProduceResponse]):
     """One Produce request, whose response is complete when every batch has an outcome."""
 
     __slots__ = (
+        "_acks",
         "_checks",
         "_context",
         "_endpoints",
@@ -119,7 +123,11 @@ class _Produce(Gather[schema.ProduceResponse]):
     )
 
     def __init__(
-        self, services: DataServices, context: RequestContext, transactional_id: str | None
+        self,
+        services: DataServices,
+        context: RequestContext,
+        transactional_id: str | None,
+        acks: int,
     ) -> None:
         super().__init__()
         self.transactional: TransactionalBatches | None = None
@@ -127,6 +135,7 @@ class _Produce(Gather[schema.ProduceResponse]):
             self.transactional = TransactionalBatches(
                 services.admission, services.waiting_batches, transactional_id, context.api_version
             )
+        self._acks = acks
         self._services = services
         self._context = context
         self._checks = RecordChecks(services.settings.validates_records)
@@ -151,9 +160,11 @@ class _Produce(Gather[schema.ProduceResponse]):
         """Append all batches of one topic, and return the topic's part of the response."""
         topic, fault = self._topic(wanted)
         name = wanted.name if topic is None else topic.name
-        answers, size = [], 0
+        usage = self._context.usage
+        if topic is not None and fault is None and name not in usage.written:
+            usage.count(usage.written, name, 0)
+        answers = []
         for part in wanted.partition_data:
-            size += len(part.records) if part.records else 0
             answer = _Part(
                 index=part.index,
                 error_code=0,
@@ -173,9 +184,6 @@ class _Produce(Gather[schema.ProduceResponse]):
                 header = _readable(part.records)
                 if header is not None:
                     self.note_refused(name, part.index, header, error.code)
-        if topic is not None and fault is None:
-            usage = self._context.usage
-            usage.count(usage.written, name, size)
         return schema.TopicProduceResponse(
             name=wanted.name, topic_id=wanted.topic_id, partition_responses=answers
         )
@@ -366,7 +374,8 @@ class _Produce(Gather[schema.ProduceResponse]):
             self.transactional.check_first_sequence(replica, header)
         answer.error_code = _OPEN_CODE
         answer.error_message = _OPEN_MESSAGE
-        unfinished = _Unfinished(self, topic, answer, header)
+        size = len(records)
+        unfinished = _Unfinished(self, topic, answer, header, size)
         try:
             outcome = replica.append(records, header, acks=acks, on_done=unfinished.done)
         except OutOfOrderSequence:
@@ -376,7 +385,7 @@ class _Produce(Gather[schema.ProduceResponse]):
         if outcome is None:
             self.expect()
         else:
-            self.fill(topic, answer, outcome)
+            self.fill(topic, answer, outcome, size)
 
     def _code_after_refused(self, replica: Replica, header: BatchHeader) -> ErrorCode | None:
         """Return the error for a batch that directly follows a refused one, or else None.
@@ -399,11 +408,16 @@ class _Produce(Gather[schema.ProduceResponse]):
         origin = (self._context.connection_id, topic, partition)
         self._services.refused_batches.note(origin, header, error)
 
-    def fill(self, topic: Topic, answer: _Part, outcome: AppendOutcome) -> None:
-        """Write an append's outcome into the partition's part of the response."""
+    def fill(self, topic: Topic, answer: _Part, outcome: AppendOutcome, size: int) -> None:
+        """Write the outcome for a batch of `size` bytes into its part of the response."""
         if outcome.error is not ErrorCode.NONE:
             self._refuse(topic, answer, outcome.error, outcome.message)
             return
+        usage = self._context.usage
+        if topic.name in usage.written:  # spares a call for each batch
+            usage.written[topic.name] += size
+        else:
+            usage.count(usage.written, topic.name, size)
         answer.error_code = 0
         answer.error_message = None
         answer.base_offset = outcome.base_offset
@@ -416,6 +430,8 @@ class _Produce(Gather[schema.ProduceResponse]):
         answer.error_code = code.value
         answer.error_message = message
         self.failed = message or code.name
+        if self._acks == NONE:  # otherwise it is counted with the response
+            self._context.usage.count_error(code.value, self._context.received_us)
         if code is ErrorCode.KAFKA_STORAGE_ERROR:
             if self._context.api_version < STORAGE_ERROR_VERSION:
                 answer.error_code = ErrorCode.NOT_LEADER_OR_FOLLOWER.value
@@ -497,7 +513,7 @@ def handle(
     name = request.transactional_id
     if name is not None:
         services.access.require(context, Operation.WRITE, transaction_resource(name))
-    produce = _Produce(services, context, name)
+    produce = _Produce(services, context, name, acks)
     try:
         topics = [produce.append_topic(wanted, acks) for wanted in request.topic_data]
     except Exception:
@@ -630,6 +646,7 @@ def refuse(
 ) -> schema.ProduceResponse:
     """Give every partition this error. With acks=0, close the connection instead."""
     if request.acks == NONE:
+        context.usage.count_error(error.code.value, context.received_us)
         raise CloseConnection(f"a request with acks=0 was refused: {error.message}")
     return schema.ProduceResponse(
         responses=[

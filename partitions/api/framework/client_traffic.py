@@ -1,4 +1,4 @@
-"""Counts the requests and bytes of each client in the last minute, for `quorate client list`.
+"""Counts each client's requests, bytes and errors of the last minute, for `quorate client list`.
 
 Time is cut into periods, and each client has one `ClientUsage` in each period. A connection adds to
 its client's usage directly, and looks up the next one with its first request of a new period. So
@@ -92,7 +92,10 @@ class ClientUsage:
         "bytes_in",
         "bytes_out",
         "connects",
+        "errors",
         "key",
+        "last_error",
+        "last_error_us",
         "read",
         "requests",
         "software",
@@ -108,8 +111,9 @@ class ClientUsage:
         self.software = ("", "")
         """The name and version of the client's library (KIP-511), as it has last reported them."""
         self.connects = self.requests = self.bytes_in = self.bytes_out = self.throttled_us = 0
+        self.errors = self.last_error = self.last_error_us = 0
         self.written: dict[str, int] = {}
-        """The bytes of batches that the client has sent, by topic."""
+        """The bytes of the client's accepted batches, by topic; 0 if all were refused."""
         self.read: dict[str, int] = {}
         """The bytes of batches that it has received, by topic; 0 if it only waits for some."""
 
@@ -122,6 +126,12 @@ class ClientUsage:
                 topic = OTHER_TOPICS
         topics[topic] = topics.get(topic, 0) + size
 
+    def count_error(self, code: int, at_us: int, times: int = 1) -> None:
+        """Count the error of a request that arrived at `at_us`."""
+        self.errors += times
+        if at_us >= self.last_error_us:
+            self.last_error, self.last_error_us = code, at_us
+
     def add(self, other: ClientUsage) -> None:
         """Add the counters of `other`, which is not older than these."""
         self.connects += other.connects
@@ -129,6 +139,8 @@ class ClientUsage:
         self.bytes_in += other.bytes_in
         self.bytes_out += other.bytes_out
         self.throttled_us += other.throttled_us
+        if other.errors:
+            self.count_error(other.last_error, other.last_error_us, other.errors)
         if other.software[0]:
             self.software = other.software
         for mine, theirs in ((self.written, other.written), (self.read, other.read)):
@@ -214,7 +226,11 @@ class ConnectionMeter:
             self.usage.software = self._software
 
     def close(self) -> None:
-        """Count the connection as closed. Calling this twice is safe."""
+        """Count the connection as closed. Calling this twice is safe.
+
+        A login that the client gives up without an error is left out: librdkafka dials several
+        brokers, and drops the slower connections.
+        """
         self._traffic.connections.pop(self, None)
-        if self.user is None:
+        if self.user is None and (self.usage.errors or not self.usage.requests):
             self.renew("", self.client_id)

@@ -141,6 +141,7 @@ def handshake(
     else:
         code, reason = ErrorCode.UNSUPPORTED_SASL_MECHANISM, "the mechanism is not enabled"
     _record(services, context, request.mechanism, authentication.user or "", reason)
+    context.usage.count_error(code.value, context.received_us)
     body = sasl_handshake.SaslHandshakeResponse(error_code=code.value, mechanisms=mechanisms)
     return _Refusal(services, context, authentication, body, reason)
 
@@ -170,6 +171,7 @@ def _refuse(
     authentication = _authentication(services, context)
     _record(services, context, authentication.mechanism, error.user, str(error))
     code = ErrorCode.SASL_AUTHENTICATION_FAILED
+    context.usage.count_error(code.value, context.received_us)
     body = BareToken(None, code.value) if context.api_version == BARE else _failure(code, REFUSED)
     return _Refusal(services, context, authentication, body, str(error))
 
@@ -185,6 +187,7 @@ def _success(context: RequestContext, step: SaslStep) -> _Reply:
 def _authentication(services: SecurityServices, context: RequestContext) -> Authentication:
     authentication = services.authentications.of(context.connection_id)
     if authentication is None:
+        context.usage.count_error(ErrorCode.ILLEGAL_SASL_STATE.value, context.received_us)
         raise KafkaError(
             ErrorCode.ILLEGAL_SASL_STATE,
             f"listener {context.listener} has no authentication: its clients need another "

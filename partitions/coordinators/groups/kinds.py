@@ -184,7 +184,7 @@ class CoordinatedGroup(ABC):
     def _log_rebalance(self) -> None:
         machine = self.machine
         if (begun := machine.take_rebalance()) is not None:
-            self.rebalances += 1
+            self.rebalances += not begun.is_under_way
             self._host.rebalance_log.write(machine.group_id, self.name, machine.size, begun)
 
     def tick(self, passed_us: int) -> None:

@@ -35,6 +35,7 @@ class RebalanceCause(Enum):
     LEFT = "a member left"
     SESSION_EXPIRED = "a member sent no heartbeat within its session timeout"
     NOT_SYNCED = "a member did not ask for its assignment within the rebalance timeout"
+    NOT_REJOINED = "a member did not join again within the rebalance timeout"
     NOT_REVOKED = "a member did not give up partitions within its rebalance timeout"
     SUBSCRIPTION = "a member changed its subscription or its assignor"
     METADATA = "a member joined again with another subscription or other partitions"
@@ -63,6 +64,9 @@ class Rebalance(NamedTuple):
     client: RebalancingClient | None = None
     client_reason: str = ""
     """The reason in the client's JoinGroup or LeaveGroup request (KIP-800)."""
+    is_under_way: bool = False
+    """Whether the member was lost during a rebalance that had begun for another cause. A consumer
+    that crashes is often back, and has begun one, before its former session expires."""
 
 
 class PastRebalance(NamedTuple):
@@ -76,6 +80,10 @@ class PastRebalance(NamedTuple):
     client_reason: str
 
 
+_Counts = Counter[tuple[int, RebalanceCause, bool]]
+"""By minute, cause and `is_under_way`."""
+
+
 class RebalanceLog:
     """Logs one coordinator's rebalances, and counts them for `quorate group describe`.
 
@@ -85,39 +93,45 @@ class RebalanceLog:
     def __init__(self, reactor: Reactor) -> None:
         self._reactor = reactor
         self._limit = LineLimit(reactor, GROUP_LINES_MAX, LINES_MAX, _sum_up)
-        self._recent: dict[str, tuple[int, Counter[int], PastRebalance]] = {}
+        self._recent: dict[str, tuple[int, _Counts, PastRebalance]] = {}
         """Since when each group's rebalances are counted, their numbers by minute, and the last
         one. The group that has rebalanced last comes last."""
         self._since_us = reactor.now_us()
         """A group that is not in `_recent` has not rebalanced since this time."""
 
     @only_reads
-    def recent(self, group_id: str) -> tuple[int, int, PastRebalance | None]:
-        """Return how often a group has rebalanced lately, within how many microseconds, and its
-        last rebalance."""
+    def recent(
+        self, group_id: str
+    ) -> tuple[int, int, PastRebalance | None, Counter[RebalanceCause]]:
+        """Return how often a group has rebalanced lately, within how many microseconds, its last
+        rebalance, and how often each cause has occurred."""
         now_us = self._reactor.now_us()
         first = now_us // MINUTE_US - RECENT_MINUTES + 1
         since_us, counts, last = self._recent.get(group_id, (self._since_us, Counter(), None))
-        count = sum(each for minute, each in counts.items() if minute >= first)
-        return count, now_us - max(since_us, first * MINUTE_US), last
+        count, causes = 0, Counter[RebalanceCause]()
+        for (minute, cause, is_under_way), times in counts.items():
+            if minute >= first:
+                count += 0 if is_under_way else times
+                causes[cause] += times
+        return count, now_us - max(since_us, first * MINUTE_US), last, causes
 
     def forget(self, group_id: str) -> None:
         """Forget the rebalances of a deleted group."""
         self._recent.pop(group_id, None)
 
-    def _remember(self, group_id: str, last: PastRebalance) -> None:
-        since_us, counts, _ = self._recent.pop(group_id, (self._since_us, Counter(), None))
-        minute = last.at_us // MINUTE_US
-        counts[minute] += 1
-        if len(counts) > RECENT_MINUTES:
-            del counts[min(counts)]
-        self._recent[group_id] = since_us, counts, last
+    def _remember(self, group_id: str, new: PastRebalance, is_under_way: bool) -> None:
+        since_us, counts, last = self._recent.pop(group_id, (self._since_us, Counter(), new))
+        minute = new.at_us // MINUTE_US
+        counts[minute, new.cause, is_under_way] += 1
+        for old in [key for key in counts if key[0] <= minute - RECENT_MINUTES]:
+            del counts[old]
+        self._recent[group_id] = since_us, counts, last if is_under_way else new
         if len(self._recent) > REMEMBERED_MAX:
             self._since_us = self._recent.pop(next(iter(self._recent)))[2].at_us
 
     def write(self, group_id: str, kind: str, members: int, rebalance: Rebalance) -> None:
-        """Remember that a rebalance has begun, and log it unless the rate limit is exceeded."""
-        cause, member, client, reason = rebalance
+        """Remember the cause of a rebalance, and log it unless the rate limit is exceeded."""
+        cause, member, client, reason, is_under_way = rebalance
         given = {
             "member": member,
             "client_id": client.client_id if client else "",
@@ -125,17 +139,19 @@ class RebalanceLog:
             "client_reason": reason,
         }
         texts = {name: text[:CHARACTERS_MAX] for name, text in given.items()}
-        self._remember(group_id, PastRebalance(self._reactor.now_us(), cause, **texts))
+        self._remember(
+            group_id, PastRebalance(self._reactor.now_us(), cause, **texts), is_under_way
+        )
         if not self._limit.may(group_id):
             return
-        log.info(
-            "group rebalances",
-            group=group_id[:CHARACTERS_MAX],
-            type=kind,
-            cause=cause.value,
-            **{name: text for name, text in texts.items() if text},
-            members=members,
-        )
+        known = {name: text for name, text in texts.items() if text}
+        group, why = group_id[:CHARACTERS_MAX], cause.value
+        if is_under_way:
+            log.info("member lost during a rebalance", group=group, cause=why, **known)
+        else:
+            log.info(
+                "group rebalances", group=group, type=kind, cause=why, **known, members=members
+            )
 
 
 def _sum_up(left_out: Counter[str]) -> None:

@@ -11,6 +11,7 @@ from partitions.client.errors import unless_lacking
 from partitions.tools.admin.broker_views import ASK_S
 from partitions.tools.admin.cluster_description import brokers
 from partitions.tools.admin.connecting import ask_each, silent
+from partitions.tools.admin.error_codes import code_name
 from partitions.tools.errors import Failed, common_type
 from partitions.tools.target import step_s
 
@@ -44,6 +45,10 @@ class ClientRow(TypedDict):
     """The pauses that quotas have imposed in the last minute, summed over its connections."""
     writes: list[TopicRate]
     reads: list[TopicRate]
+    errors: int | None
+    """Those of its logins, writes and reads in the last minute, and denied permissions. None if
+    no error is known, but one of its brokers is too old to count them."""
+    last_error: str | None
 
 
 class ClientListing(NamedTuple):
@@ -81,6 +86,8 @@ async def collect(client: Client) -> ClientListing:
 def _row(key: _Key, parts: _Parts) -> ClientRow:
     own = parts.values()
     name, version = max((each.software_name, each.software_version) for each in own)
+    failed = sorted([x for x in own if x.errors > 0], key=lambda each: each.last_error_age_ms)
+    is_known = failed or all(each.errors == 0 for each in own)
     return {
         "user": key[0],
         "client_id": key[1],
@@ -96,6 +103,8 @@ def _row(key: _Key, parts: _Parts) -> ClientRow:
         "throttled_ms": sum(each.throttled_ms for each in own),
         "writes": _topics(rate for each in own for rate in each.writes),
         "reads": _topics(rate for each in own for rate in each.reads),
+        "errors": sum(each.errors for each in failed) if is_known else None,
+        "last_error": code_name(failed[0].last_error) if failed else None,
     }
 
 

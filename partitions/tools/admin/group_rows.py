@@ -79,12 +79,31 @@ class LastRebalanceRow(TypedDict):
     client_reason: str | None
 
 
+class RebalanceCauseRow(TypedDict):
+    """How often a cause has begun a rebalance, or has removed a member during one."""
+
+    cause: str
+    count: int
+
+
 class RebalancesRow(TypedDict):
     """How often a group has rebalanced within the last `window_s` seconds."""
 
     count: int
     window_s: int
     last: LastRebalanceRow | None
+    causes: list[RebalanceCauseRow]
+    """The most frequent first. Coordinators before 0.7.0 tell none."""
+
+
+class BelowStartRow(TypedDict):
+    """A partition whose log starts `missed` offsets after the group's committed offset."""
+
+    topic: str
+    partition: int
+    offset: int
+    start: int
+    missed: int
 
 
 class OpenTransactionRow(TypedDict):
@@ -106,6 +125,7 @@ class StallsRow(TypedDict):
 
     rebalances: RebalancesRow | None
     open_transactions: list[OpenTransactionRow]
+    below_log_start: list[BelowStartRow]
 
 
 class _Described(ProgressRow, StallsRow):

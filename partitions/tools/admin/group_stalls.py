@@ -1,4 +1,4 @@
-"""Finds out why a group does not advance: its rebalances, and the transactions that it waits for.
+"""Finds out why a group does not advance: rebalances, open transactions and deleted records.
 
 What a broker cannot or may not tell is None. It never fails the description of a group.
 """
@@ -9,13 +9,18 @@ from partitions import wire
 from partitions.client import Client, ClientError, CoordinatorDestination, TopicPartition, offsets
 from partitions.client.groups.progress import GroupProgress
 from partitions.client.transactions import of_producers, open_transactions
-from partitions.tools.admin.group_rows import OpenTransactionRow, RebalancesRow, StallsRow
+from partitions.tools.admin.group_rows import (
+    BelowStartRow,
+    OpenTransactionRow,
+    RebalancesRow,
+    StallsRow,
+)
 
 _Activity = wire.describe_group_activity.DescribeGroupActivityResponse
 
 
 async def stalls(client: Client, group: str, progress: GroupProgress) -> StallsRow:
-    """Return a group's recent rebalances, and the open transactions in its way."""
+    """Return a group's recent rebalances, the transactions in its way, and what it missed."""
     request = wire.describe_group_activity.DescribeGroupActivityRequest(group_id=group)
     try:
         activity = await client.request(CoordinatorDestination(group), request)
@@ -30,7 +35,30 @@ async def stalls(client: Client, group: str, progress: GroupProgress) -> StallsR
             row["transactional_id"] = found.transactional_id
             if found.started_ms is not None:
                 row["open_s"] = max(0, client.network.wall_ms() - found.started_ms) // 1000
-    return {"rebalances": _rebalances(activity) if activity else None, "open_transactions": rows}
+    return {
+        "rebalances": _rebalances(activity) if activity else None,
+        "open_transactions": rows,
+        "below_log_start": await _below_start(client, progress),
+    }
+
+
+async def _below_start(client: Client, progress: GroupProgress) -> list[BelowStartRow]:
+    """Find the partitions in which records were deleted before the group had read them."""
+    behind = {
+        at: x.offset for at, x in progress.partitions.items() if x.lag and x.offset is not None
+    }
+    starts = await offsets.list_offsets(client, dict.fromkeys(behind, offsets.EARLIEST))
+    return [
+        {
+            "topic": at.topic,
+            "partition": at.partition,
+            "offset": offset,
+            "start": start.offset,
+            "missed": start.offset - offset,
+        }
+        for at, offset in behind.items()
+        if isinstance(start := starts[at], offsets.Offset) and offset < start.offset
+    ]
 
 
 def _rebalances(said: _Activity) -> RebalancesRow:
@@ -38,6 +66,7 @@ def _rebalances(said: _Activity) -> RebalancesRow:
         "count": said.rebalances,
         "window_s": said.window_ms // 1000,
         "last": None,
+        "causes": [{"cause": each.cause, "count": each.times} for each in said.causes],
     }
     if said.last_age_ms >= 0:
         row["last"] = {

@@ -1,4 +1,4 @@
-# Written by `python -m docs.generators.wire_stubs`; do not edit. Versions 0-0.
+# Written by `python -m docs.generators.wire_stubs`; do not edit. Versions 0-1.
 from collections.abc import Sequence
 from partitions.wire.messages import Message, Records, Request, Response
 
@@ -25,6 +25,9 @@ class ListedClient(Message):
     throttled_ms: int = ...
     writes: Sequence[TopicRate] = ...
     reads: Sequence[TopicRate] = ...
+    errors: int = ...  # 1-1
+    last_error: int = ...  # 1-1
+    last_error_age_ms: int = ...  # 1-1
 
 class TopicRate(Message):
     topic: str = ...

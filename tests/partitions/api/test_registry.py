@@ -133,9 +133,9 @@ def test_what_is_advertised() -> None:
 
 
 OWN = dict.fromkeys(range(21000, 21012), (0, 0))
-OWN[21080] = OWN[21100] = OWN[21101] = (0, 0)
+OWN[21080] = (0, 0)
 OWN |= dict.fromkeys(range(21030, 21035), (0, 0))
-OWN |= {21011: (0, 1)}
+OWN |= dict.fromkeys((21011, 21100, 21101), (0, 1))
 OWN |= dict.fromkeys((21060, 21061, 21090, 21091), (0, 0))
 
 

@@ -64,7 +64,8 @@ class Phases:
         or None if there is no timeout. It may be too early: only `tick` recomputes it exactly, so
         that a heartbeat need not iterate over all members."""
         self.begun: Rebalance | None = None
-        """The cause of a rebalance that has just begun. The coordinator logs and clears it."""
+        """The cause of a rebalance that has just begun, or lost a member. The coordinator logs and
+        clears it."""
         self._unsynced: set[str] = set()  # members of this generation that have not synced
         self._assigned = False  # this generation's assignments are being written
         self._join_deadline_us: int | None = None
@@ -192,9 +193,14 @@ class Phases:
         """Start a rebalance after the members or their protocols have changed. If one is under way,
         check whether all members have joined."""
         if self.state is ClassicGroupState.PREPARING_REBALANCE:
+            if why.cause in (RebalanceCause.LEFT, RebalanceCause.SESSION_EXPIRED):
+                self._note_loss(why)
             self.complete_if_joined(now_us)
         else:
             self.rebalance(now_us, why)
+
+    def _note_loss(self, why: Rebalance) -> None:
+        self.begun = self.begun or why._replace(is_under_way=True)
 
     def rebalance(self, now_us: int, why: Rebalance) -> None:
         """Start a rebalance, in which all members must join again. Pending SyncGroup requests are
@@ -250,6 +256,7 @@ class Phases:
         for member in list(self.members):
             if not member.has_joined and member.group_instance_id is None:
                 self.remove(member)
+                self._note_loss(because(RebalanceCause.NOT_REJOINED, member))
         if not self.members:
             self._become_empty()
         elif self.members.elect():

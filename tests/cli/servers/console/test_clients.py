@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+import pytest
 from markupsafe import escape
 
 from metadata.cluster.acls import AclOperation, AclResourceType
-from partitions.client import Client, topics
+from partitions.client import Client, ClientError, TopicPartition, records, topics
 from tests.cli.servers.console.kit import allow, produce
 from tests.cli.servers.console.subjects import MARKUP
 
@@ -26,6 +27,13 @@ async def test_clients_are_listed_as_text_although_a_broker_is_down(console):
         assert f"Some clients are missing from broker {down} at" in page
     assert (await console.data("/topics/quiet/clients"))["clients"]["rows"] == []
     assert (await console.get("/topics/absent/clients")).status == 404
+
+
+async def test_a_clients_last_error_is_named(console):
+    await topics.create(console.client, "t", 1, 1)
+    with pytest.raises(ClientError):
+        await records.produce(console.client, TopicPartition("t", 0), b"no batch")
+    assert "INVALID_RECORD" in (await console.get("/topics/t/clients")).text
 
 
 async def test_apache_kafka_has_no_such_page(console, monkeypatch):

@@ -54,7 +54,7 @@ def write(client, topic="t"):
 
 def ask(services):
     client = connect(services, host="admin")
-    client.send(ApiKey.LIST_CLIENTS, 0, wire.list_clients.ListClientsRequest())
+    client.send(ApiKey.LIST_CLIENTS, 1, wire.list_clients.ListClientsRequest())
     while not (answers := client.receive()):
         services.reactor.advance(PAUSE_US)
     client.session.close()
@@ -153,6 +153,46 @@ def test_requests_before_the_authentication_count_for_the_user():
         ("alice", "app", "10.0.0.1"): (1, 1, 3, "librdkafka"),
         ("", "app", "10.0.0.1"): (0, 1, 3, "librdkafka"),
     }
+
+
+def errors(services):
+    return {key[1]: (row.errors, row.last_error) for key, row in listed(services).items()}
+
+
+def test_a_login_is_listed_if_it_fails_or_is_skipped_but_not_if_it_is_given_up():
+    services = Broker()
+    names = enumerate(["spare", "wrong", "plain"], 2)
+    clients = [connect(services, name, listener="CLOSED", connection_id=n) for n, name in names]
+    for client in clients:
+        client.ask(ApiKey.API_VERSIONS, 3, VERSIONS)
+    authenticate(clients[1], "guess")
+    clients[2].send(ApiKey.FETCH, 12, fetch(("t", 0, 0)))
+    for client in clients:
+        client.session.close()
+    assert errors(services) == {
+        "wrong": (1, ErrorCode.SASL_AUTHENTICATION_FAILED),
+        "plain": (1, ErrorCode.ILLEGAL_SASL_STATE),
+    }
+
+
+@pytest.mark.parametrize("acks", [0, 1])
+def test_a_refused_batch_is_an_error_and_is_not_written(services, acks):
+    request = produce(("t", 0, BATCH), ("u", 0, batch(value=bytes(2 << 20))), acks=acks)
+    connect(services).send(ApiKey.PRODUCE, 9, request)
+    assert errors(services) == {"app": (1, ErrorCode.MESSAGE_TOO_LARGE)}
+    assert topics(listed(services)[APP].writes) == {"t": len(BATCH), "u": 0}
+
+
+def test_errors_of_fetches_and_denials_are_counted_for_a_minute(services):
+    client, services.authorizer = connect(services), Denying((Operation.DESCRIBE, "u"))
+    client.ask(ApiKey.FETCH, 12, fetch(("t", 0, 99)))
+    assert errors(services) == {"app": (1, ErrorCode.OFFSET_OUT_OF_RANGE)}
+    services.reactor.advance(PERIOD_US)
+    wanted = [wire.metadata.MetadataRequestTopic(name=name) for name in ("u", "no name")]
+    client.ask(ApiKey.METADATA, 9, wire.metadata.MetadataRequest(topics=wanted))
+    assert errors(services) == {"app": (2, ErrorCode.TOPIC_AUTHORIZATION_FAILED)}
+    services.reactor.advance(70 * SECOND_US)
+    assert errors(services) == {"app": (0, 0)}
 
 
 def test_the_pause_of_a_quota_is_counted(services):

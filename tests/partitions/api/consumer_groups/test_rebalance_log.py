@@ -156,10 +156,25 @@ def test_what_is_remembered_is_bounded_and_says_how_far_back_it_goes() -> None:
         services.reactor.advance(MINUTE_US)
         for _ in range(GROUP_LINES_MAX + 5):
             log.write("busy", "classic", 1, joined)
-    count, _, last = log.recent("busy")
+    count, _, last, causes = log.recent("busy")
     assert (count, len(last.member)) == (10 * (GROUP_LINES_MAX + 5), CHARACTERS_MAX)
+    assert causes == {RebalanceCause.JOINED: count}
     assert len(log._recent["busy"][1]) == 10
     services.reactor.advance(1_000_000)
     for number in range(REMEMBERED_MAX):
         log.write(f"g{number}", "classic", 1, joined)
-    assert log.recent("busy") == (0, 1_000_000, None)
+    assert log.recent("busy") == (0, 1_000_000, None, {})
+
+
+@pytest.mark.parametrize("cause", [RebalanceCause.SESSION_EXPIRED, RebalanceCause.NOT_REJOINED])
+def test_a_member_that_is_lost_after_its_successor_has_joined_is_counted(cause) -> None:
+    services, _ = coordinating(group_record("g"))
+    successor = Client(services, connection_id=7)
+    successor.send(11, 3, classic_join())
+    beat = wire.heartbeat.HeartbeatRequest(group_id="g", generation_id=1, member_id=MEMBER)
+    while not successor.receive():
+        if cause is RebalanceCause.NOT_REJOINED:
+            ask(services, 12, 3, beat)
+        services.reactor.advance(SESSION_MS * 300)
+    count, _, _, causes = services.groups.find("g").rebalance_log.recent("g")
+    assert (count, causes) == (1, {RebalanceCause.JOINED: 1, cause: 1})
