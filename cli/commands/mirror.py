@@ -198,8 +198,8 @@ def status(output: str, pair: Pair) -> None:
         raise Differs("this cluster differs from its source", "is `quorate mirror run` running?")
 
 
-def _tell(sentences: Sequence[str], output: str) -> None:
-    shown = sentences if output == "json" else sentences[:SHOWN_MAX]
+def _tell(sentences: Sequence[str], output: str, *, shows_all: bool = False) -> None:
+    shown = sentences if shows_all or output == "json" else sentences[:SHOWN_MAX]
     for text in shown:
         note(f"quorate: {text}")
     if more := len(sentences) - len(shown):
@@ -257,7 +257,7 @@ def promote(
         emit_json({**done._asdict(), "partitions": rows, "dry_run": dry_run})
     else:
         emit_rows(output, rows, COLUMNS)
-    _tell(done.notices, output)
+    _tell(done.notices, output, shows_all=done.is_open)  # The command cannot be repeated then.
     _tell(done.obstacles, output)
     if not done.obstacles:
         return

@@ -11,6 +11,8 @@ The copier works in *cycles*, and keeps these rules:
   registry's topic. It copies up to these ends in the opposite order: schemas, records, and then
   group offsets and states. So no record is without its schema, and no group or delay topic is ahead
   of the records.
+- Topics are read in turn. A copier that follows its source leaves the rest of a large copy to its
+  next cycle, so that the other topics stay current.
 - Only what a consumer with `read_committed` sees is copied. Aborted batches and transaction markers
   leave gaps in the offsets.
 - A `CopyChunk` holds all batches of a range of offsets, and begins where the previous chunk ended.
@@ -28,6 +30,7 @@ Start reading at `model`, then `copier`.
     comparison  compares the descriptions of a source and a target
     entries     ACLs, quotas, users and settings as uniform keys and values
     in_use      decides which entries must stay, because the target depends on them
+    retention   predicts whether retention deletes copied records at once
     pace        limits the bytes per second
     metrics     the Prometheus metrics of a running copier
     backup/     a backup in an object store, as target and as source

@@ -238,18 +238,21 @@ def _group(
         topic, topic_copy = topics[each.topic_id]
         span = topic.partitions[each.partition]
         offset = copied.get((topic_copy.id, each.partition))
+        why = ""
         if offset is None:
             verdict = CopyVerdict.DIFFERENT
         elif offset < min(each.offset, span.end if span else each.offset):
             verdict = CopyVerdict.BEHIND
         elif offset > max(each.offset, span.start if span and group.is_share else 0):
             verdict = CopyVerdict.NOTICE
+        elif span and each.offset > max(offset, topic.watermarks.get(each.partition, span.end)):
+            verdict, why = CopyVerdict.NOTICE, ", which is beyond the partition's end"
         else:
             continue
         has = "no offset" if offset is None else f"offset {offset}"
         text = f"group {group.name} has {has} in {topic.name}-{each.partition}"
         yield ComparisonFinding(
-            CopySubject.GROUP, verdict, f"{text}, and {each.offset} in the source"
+            CopySubject.GROUP, verdict, f"{text}, and {each.offset} in the source{why}"
         )
 
 

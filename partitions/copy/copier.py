@@ -1,11 +1,14 @@
 """Moves record batches from a source to a target, for a backup, restore or mirror. It works in
-cycles, each of which copies everything that the source has at its start."""
+cycles, each of which copies everything that the source has at its start, unless it has to
+keep up with other topics meanwhile."""
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field
-from itertools import islice
+from itertools import count
+from math import inf
 from typing import Any, Final, NamedTuple, TypeVar
 
 from msgspec.structs import replace
@@ -42,11 +45,13 @@ STALL_S: Final = 30.0
 """If the source returns no data for any partition for this long, the unfinished partitions are left
 to the next round of copying."""
 PAUSE_S: Final = 0.1
+COPY_S: Final = 5.0
+"""A copier that follows its source reads a large backlog for at least this long in one cycle."""
 ANEW_MAX: Final = 2
-"""A backup restarts a partition's copy from its beginning at most this many times in one cycle."""
+"""A backup restarts a partition's copy at most this many times before that catches up."""
 SKIPS_MAX: Final = 5
-"""In one cycle, a partition's first copy skips ahead at most this many times when retention
-overtakes it. A copy that is overtaken more often is too slow, and that is a fault."""
+"""A partition's first copy skips ahead at most this many times when retention overtakes it. A copy
+that is overtaken more often is too slow, and that is a fault."""
 DELETED_KEYS: Final = "its copy may have deleted keys"
 _CURED_BY_A_NEW_COPY: Final = (
     CopyFaultKind.OVERTAKEN,
@@ -113,8 +118,8 @@ class PartitionCopyTask:
     """True while nothing of the partition has been read. If retention advances the source's log
     start offset during that time, the copy simply begins later, and no error is reported."""
     anew: int = 0
-    """How many times the partition's copy has been restarted from the source's log start offset in
-    the current round of copying, for example after a truncation."""
+    """How many times the partition's copy has been restarted from the source's log start offset
+    since it last caught up, for example after a truncation."""
     skips: int = 0
     may_have_deleted_keys: bool = False
 
@@ -132,6 +137,13 @@ def may_lack_tombstones(
     if kept_ms is None or not chunk.is_compacted or position.offset == position.first:
         return False
     return now_ms - position.since_ms >= kept_ms
+
+
+def _not_yet(partition: SourcePartition, task: PartitionCopyTask) -> CopyFault:
+    """Return what a postponed partition lacks. The target is told, but it is no failure."""
+    text = f"offsets from {task.reading.offset} on are not copied yet"
+    cause = CopyFaultCause(CopyFaultKind.UNAVAILABLE, task.reading.offset, task.end, text)
+    return CopyFault(topic=task.topic.name, partition=partition.partition, **cause._asdict())
 
 
 class Copier:
@@ -162,13 +174,24 @@ class Copier:
         current round of copying. Only the harmless cases of `_skips_ahead` are here."""
         self._held_back: ClusterDescription | None = None
         """The oldest cluster description whose records are not all copied yet, because transactions
-        were open when it was taken."""
+        were open when it was taken, or because partitions were postponed."""
+        self._copy_s = inf
+        self._postponed: dict[SourcePartition, PartitionCopyTask] = {}
+        """The partitions whose remaining records are left to the next cycle."""
+        self._reads = count(1)
+        self._last_reads: dict[SourcePartition, int] = {}
+        """The number of the last chunk of each partition, to read them in turn."""
 
     async def follow(
         self, interval_s: float, on_cycle: Callable[[CopyCycle | ClientError | CopyError], None]
     ) -> None:
         """Begin a cycle every `interval_s` seconds, forever. `on_cycle` gets each result or
-        transient error, and other errors are raised."""
+        transient error, and other errors are raised.
+
+        When the next cycle is due, the rest of a large copy is postponed to it. Otherwise the other
+        topics would not be read again until that copy ends, and retention could overtake them.
+        """
+        self._copy_s = max(interval_s, COPY_S)
         while True:
             began_s = self._network.now_s()
             try:
@@ -209,6 +232,10 @@ class Copier:
                 and position.offset < end
                 for topic in description.topics
                 for number, end in topic.watermarks.items()
+            ) or any(
+                span and (task := self._postponed.get(partition)) and task.reading.offset < span.end
+                for topic in description.topics
+                for partition, span in topic.spans()
             ):
                 self._held_back = description
                 return
@@ -216,6 +243,26 @@ class Copier:
 
     async def _cycle(self) -> CopyCycle:
         before = self.progress.bytes
+        description, has_schemas = await self._copy_records()
+        while not self._may_finish():
+            description, has_schemas = await self._copy_records()
+        if has_schemas:
+            description = self._with_later_spans(description)
+            lacking = [*self._faults, *[_not_yet(*each) for each in self._postponed.items()]]
+            await self._target.finish(
+                self._with_safe_delay_topics(description, lacking), self.positions, lacking
+            )
+        copied, purges = self.progress.bytes - before, tuple(self._purges)
+        return CopyCycle(description, self._faults, copied, has_schemas, purges)
+
+    def _may_finish(self) -> bool:
+        """Return whether the cycle may end without the postponed partitions."""
+        return True
+
+    async def _copy_records(self) -> tuple[ClusterDescription, bool]:
+        """Describe the source, and copy its records. Returns the description, and whether the
+        schemas could be copied, without which nothing else is."""
+        began_s = self._network.now_s()
         # If a cycle fails after it has begun a new copy, the next one has to report why.
         self._faults = [fault for fault in self._faults if self._goes_on_after(fault)]
         description = await self._source.describe()
@@ -241,29 +288,30 @@ class Copier:
             for topic in topics
             for partition, task in self._tasks(topic, description)
         }
+        self._postponed = {}
+        self._last_reads = {p: self._last_reads.get(p, 0) for p in tasks}
         await self._leave_out_idle(tasks, description)
         # Schemas go first, then the other records, and last the offsets and states that refer to
         # them. So a crash at any point leaves nothing that refers to missing data.
         registry = description.registry
-        await self._copy({p: t for p, t in tasks.items() if t.topic.name == registry}, description)
+        await self._copy(
+            {p: t for p, t in tasks.items() if t.topic.name == registry}, description, inf
+        )
         has_schemas = all(
             self._goes_on_after(f) or f.kind is CopyFaultKind.DELETED
             for f in self._faults
             if f.topic == registry
         )
         if has_schemas:
-            await self._copy(
-                {p: t for p, t in tasks.items() if t.topic.name != registry}, description
-            )
-            description = self._with_later_spans(description)
-            await self._target.finish(
-                self._with_safe_delay_topics(description), self.positions, self._faults
-            )
+            # A cluster that is slow to describe must not take most of the copier's time for that.
+            now_s = self._network.now_s()
+            until_s = now_s + max(self._copy_s, 2 * (now_s - began_s))
+            others = {p: t for p, t in tasks.items() if t.topic.name != registry}
+            await self._copy(others, description, until_s)
         self.progress.stopped_topics = len(self.stopped)
         if not self._target.keeps_generations:
             self.progress.stopped_topics += unlisted
-        copied, purges = self.progress.bytes - before, tuple(self._purges)
-        return CopyCycle(description, self._faults, copied, has_schemas, purges)
+        return description, has_schemas
 
     def _goes_on_after(self, fault: CopyFault) -> bool:
         """Return whether a topic is still copied after this fault. That is so if the partition is
@@ -279,14 +327,16 @@ class Copier:
         ]
         return replace(description, topics=topics)
 
-    def _with_safe_delay_topics(self, description: ClusterDescription) -> ClusterDescription:
+    def _with_safe_delay_topics(
+        self, description: ClusterDescription, faults: list[CopyFault]
+    ) -> ClusterDescription:
         """Return the source's description, without the delivery state of each delay topic that
         could not be copied completely, or whose target topic could not.
 
         A delay topic delivers its records to a target topic when they are due. The copy may only
         mark a record as delivered if the copy of the target topic contains it.
         """
-        lacking = {fault.topic for fault in self._faults if not fault.is_copied_anew}
+        lacking = {fault.topic for fault in faults if not fault.is_copied_anew}
         topics = [
             replace(topic, delay_states=[None] * len(topic.delay_states))
             if lacking & {topic.name, topic.delay_target}
@@ -338,12 +388,11 @@ class Copier:
             self.progress.left[topic.name, topic_partition.partition] = max(
                 0, span.end - position.offset
             )
-            tasks.append(
-                (
-                    topic_partition,
-                    PartitionCopyTask(topic, span.start, span.end, position, known is None),
-                )
-            )
+            task = PartitionCopyTask(topic, span.start, span.end, position, known is None)
+            if known and (begun := self._postponed.get(topic_partition)):
+                task.anew, task.skips = begun.anew, begun.skips
+                task.may_have_deleted_keys = begun.may_have_deleted_keys
+            tasks.append((topic_partition, task))
         return tasks
 
     async def _leave_out_idle(
@@ -397,7 +446,10 @@ class Copier:
     # --- records
 
     async def _copy(
-        self, tasks: dict[SourcePartition, PartitionCopyTask], description: ClusterDescription
+        self,
+        tasks: dict[SourcePartition, PartitionCopyTask],
+        description: ClusterDescription,
+        until_s: float,
     ) -> None:
         """Copy the outstanding records of all partitions in `tasks`, in two concurrent pipelines
         that each take half of the partitions.
@@ -407,18 +459,31 @@ class Copier:
         """
         listed = list(tasks.items())
         one, other = dict(listed[::2]), dict(listed[1::2])
-        await self._both(self._copy_half(one, description), self._copy_half(other, description))
+        await self._both(
+            self._copy_half(one, description, until_s), self._copy_half(other, description, until_s)
+        )
 
     async def _copy_half(
-        self, tasks: dict[SourcePartition, PartitionCopyTask], description: ClusterDescription
+        self,
+        tasks: dict[SourcePartition, PartitionCopyTask],
+        description: ClusterDescription,
+        until_s: float,
     ) -> None:
         """Copy the outstanding records of the partitions in `tasks`. The batches of each read are
-        written to the target while the next read from the source is under way."""
+        written to the target while the next read from the source is under way. From `until_s`
+        on, the rest may be postponed."""
         chunks: dict[SourcePartition, CopyChunk] = {}
-        moved_s = self._network.now_s()
+        moved_s, topic_bytes = self._network.now_s(), Counter[str]()
         while tasks:
+            if self._network.now_s() >= until_s and self._is_backlog(chunks, tasks):
+                self._written(chunks, await self._write(chunks, tasks), tasks, description)
+                self._postpone(tasks, topic_bytes)
+                chunks = {}
+                continue
             unread = (p for p, t in tasks.items() if p not in chunks or t.reading.offset < t.end)
-            chosen = {p: tasks[p] for p in islice(unread, READ_PARTITIONS)}
+            # First the topic that has got the least, and its partition that has waited longest.
+            queue = sorted(unread, key=lambda p: (topic_bytes[p.topic_id], self._last_reads[p]))
+            chosen = {p: tasks[p] for p in queue[:READ_PARTITIONS]}
             await self._check({p: t for p, t in chosen.items() if p not in chunks}, tasks)
             reading = self._read({p: t for p, t in chosen.items() if p in tasks})
             read, failed = await self._both(reading, self._write(chunks, tasks))
@@ -429,13 +494,43 @@ class Copier:
                 for partition, result in read.items()
                 if partition in tasks and (chunk := self._taken(partition, result, tasks))
             }
+            for size, partition in sorted([(len(c.batches), p) for p, c in chunks.items()]):
+                topic_bytes[partition.topic_id] += size
+                self._last_reads[partition] = next(self._reads)
             await self._pace.pay(sum([len(chunk.batches) for chunk in chunks.values()]))
             if not is_idle:
                 moved_s = self._network.now_s()
             elif self._network.now_s() < moved_s + STALL_S:
                 await self._network.sleep(PAUSE_S)
             else:
-                self._give_up(tasks)
+                self._give_up({p: tasks.pop(p) for p in chosen if p in tasks})
+
+    def _is_backlog(
+        self,
+        chunks: Mapping[SourcePartition, CopyChunk],
+        tasks: Mapping[SourcePartition, PartitionCopyTask],
+    ) -> bool:
+        """Return whether a read has brought large chunks, or only parts of larger copies. A cycle
+        that is slow for its many partitions must run to its end, or none would ever be complete."""
+        size = sum([len(chunk.batches) for chunk in chunks.values()])
+        are_parts = all(
+            chunk.end < tasks[partition].end or self._target.is_first_copy(partition, chunk.start)
+            for partition, chunk in chunks.items()
+        )
+        return bool(chunks) and (are_parts or size / len(chunks) >= self._read_bytes / 16)
+
+    def _postpone(
+        self, tasks: dict[SourcePartition, PartitionCopyTask], topic_bytes: Counter[str]
+    ) -> None:
+        """Leave `tasks` to the next cycle, with two exceptions.
+
+        Each topic first gets the bytes of a whole read, so that a small one is never postponed. And
+        a copy that has just skipped ahead or begun anew must first write from there.
+        """
+        for partition, task in list(tasks.items()):
+            is_served = topic_bytes[partition.topic_id] >= self._read_bytes
+            if is_served and self.positions.get(partition) in (None, task.reading):
+                self._postponed[partition] = tasks.pop(partition)
 
     async def _both(self, one: Awaitable[T], other: Awaitable[Any]) -> tuple[T, Any]:
         async def caught(work: Awaitable[Any]) -> Any:
@@ -517,8 +612,8 @@ class Copier:
             no answer                                retry next cycle    retry next cycle
 
         A *new generation* means that the partition is copied again from its start, at most ANEW_MAX
-        times per cycle (round of copying). `of_copy` means that damage may be in the backup itself,
-        so that a new generation cures it too.
+        times. `of_copy` means that damage may be in the backup itself, so that a new generation
+        cures it too.
         """
         task = tasks[topic_partition]
         if isinstance(read, CopyChunk):
@@ -557,9 +652,10 @@ class Copier:
     ) -> bool:
         """Return whether `cause` is a harmless deletion in the source, and keep a notice of it."""
         if cause.kind is CopyFaultKind.OVERTAKEN:
-            if task.is_new:
+            if task.is_new and task.anew:  # The fault that began this copy is reported.
                 return True
-            if cause.start >= self._target.first_end(partition) or task.skips == SKIPS_MAX:
+            is_first = task.is_new or self._target.is_first_copy(partition, cause.start)
+            if not is_first or task.skips == SKIPS_MAX:
                 return False
             task.skips += 1
             cause = cause._replace(text=f"{cause.text}, so the first copy begins at {cause.end}")
@@ -605,8 +701,7 @@ class Copier:
         self._report(task.topic, topic_partition.partition, cause._replace(text=text))
 
     def _give_up(self, tasks: dict[SourcePartition, PartitionCopyTask]) -> None:
-        for topic_partition in list(islice(tasks, READ_PARTITIONS)):
-            task = tasks.pop(topic_partition)
+        for topic_partition, task in tasks.items():
             start = task.reading.offset
             text = f"{offsets_text(start, task.end)} could not be read within {STALL_S:g} s"
             cause = CopyFaultCause(CopyFaultKind.UNAVAILABLE, start, task.end, text)

@@ -463,9 +463,9 @@ class CopyTarget(Protocol):
     """Whether a partition that cannot be continued can be copied again beside its old copy. That is
     true of backups, but not of clusters."""
 
-    def first_end(self, partition: SourcePartition) -> int:
-        """Return the offset at which the partition's first copy catches up: the source's end when
-        that copy began. It is 0 if the first copy is over, or if that is not known."""
+    def is_first_copy(self, partition: SourcePartition, offset: int) -> bool:
+        """Return whether a copy that has reached `offset` is the partition's *first copy*: it is
+        still below the end that the source had when the partition was first seen."""
 
     async def begin(
         self, description: ClusterDescription, positions: dict[SourcePartition, CopyPosition]

@@ -5,6 +5,7 @@ A day lasts a few seconds of virtual time, and the topics' retention is as much 
 
 from __future__ import annotations
 
+import re
 from contextlib import nullcontext, suppress
 from random import Random
 
@@ -26,6 +27,8 @@ DAY_MS = 5000
 TOPICS = {
     "events": {"retention.ms": 7 * DAY_MS, "segment.ms": 3 * DAY_MS},
     "table": COMPACTED | {"delete.retention.ms": 3 * DAY_MS},
+    "orders": {},
+    "totals": {},
     "repartition": {},
     "jobs": {},
     "dlq.jobs": {"errors.deadletterqueue.group.enable": "true"},
@@ -41,6 +44,10 @@ PARTITIONS_OF_COORDINATORS = {
 }
 
 
+def lifted(said):
+    return re.findall(r"topic (\S+): retention.ms is -1", said)
+
+
 class Month:
     def __init__(self, seed, quorate, monkeypatch):
         self.random, self.quorate, self.failures, self.said = Random(seed), quorate, [], ""
@@ -54,6 +61,9 @@ class Month:
             site.run(site.topic(name, 1, {key: str(value) for key, value in settings.items()}))
         site.run(configs.alter(site.old, configs.ConfigOwnerType.GROUP, {"jobs": WORKERS}))
         site.run(self.streams.start())
+        site.run(self.work_through_a_backlog())
+        # Only now, so that no check of retention falls between the first record and its marker.
+        site.run(site.configure("totals", {"retention.ms": str(20 * DAY_MS)}))
 
     def simulate_commands(self, monkeypatch):
         site = self.site
@@ -83,12 +93,13 @@ class Month:
         monkeypatch.setattr(backups, "TrioSockets", lambda name: site.process())
         monkeypatch.setattr(mirrors, "trio", site.old.network)
 
-    def command(self, line, cluster=None):
+    def command(self, line, cluster=None, code=0):
         where = ["-b", str(cluster.bootstrap[0])] if cluster else []
         result = self.quorate(*line.split(), *where)
         self.said += result.err
-        if result.code:
+        if result.code != code:
             self.failures.append((line, result.code, result.err))
+        return result
 
     async def produce(self):
         site, random = self.site, self.random
@@ -96,6 +107,22 @@ class Month:
         for key in (b"%d" % random.randrange(20), b"hot"):
             value = random.choice([None, bytes(300), bytes(300), bytes(300)])
             await site.write("table", Record(key=key, value=value))
+
+    async def work_through_a_backlog(self):
+        """Only the markers of these transactions are younger than the retention."""
+        at_ms = self.site.now_ms() - 40 * DAY_MS
+        await self.site.transact(self.streams, "totals", b"total", at_ms=at_ms)
+
+    def mistake_retention(self):
+        """Return the time of the last recovery point with the orders. It has the mistake too."""
+        site = self.site
+        self.orders = site.run(visible(site.old, "orders"))
+        site.run(site.check_retention_every(100 * DAY_MS))
+        site.run(site.configure("orders", {"retention.ms": "1"}))
+        made = self.command("backup create backup --no-store", site.source)
+        site.run(site.check_retention_every(1000))
+        assert site.run(visible(site.old, "orders")) == []
+        return made.out.split()[1]
 
     async def purge(self):
         """As Kafka Streams does with a repartition topic."""
@@ -136,6 +163,8 @@ class Month:
         site = self.site
         night_ms = site.now_ms() + DAY_MS
         site.run(self.produce())
+        site.run(site.write("orders", b"order"))
+        site.run(self.work_through_a_backlog())
         site.run(self.purge())
         site.run(self.work(fails=day % 4 == 1))
         if day % 4 == 1:
@@ -157,6 +186,7 @@ class Month:
     def end(self):
         site = self.site
         site.run(self.work(fails=False))
+        time = self.mistake_retention()
         self.spare.start()
         site.run(self.spare.all_alive())
         # Just after a segment has expired, no other one expires between the backup and its restore.
@@ -164,9 +194,15 @@ class Month:
         while site.run(bounds(site.old, "events"))[0] == start:
             site.run(pause(site.old, 0.5))
         self.command("backup create backup --no-store", site.source)
-        self.command("backup restore backup --no-store", self.spare)
+        said = self.command("backup restore backup --no-store", self.spare, code=7).err
+        assert lifted(said) == ["totals"] and f"orders was emptied after {time}" in said
+        restore = "backup restore backup --topic"
+        self.command(f"{restore} events=drill", self.spare)
+        site.run(self.spare.client().delete_topic("drill"))
+        said = self.command(f"{restore} orders=back --time {time}", self.spare, code=7).err
+        assert lifted(said) == ["back"]
         self.command("backup verify backup")
-        self.command(f"mirror promote --from {site.source.bootstrap[0]}", site.target)
+        return self.command(f"mirror promote --from {site.source.bootstrap[0]}", site.target)
 
 
 @pytest.mark.parametrize("seed", first(1, [pytest.param(0, marks=pytest.mark.guard), 1, 2, 3]))
@@ -175,13 +211,15 @@ def test_no_command_fails_in_a_month_without_a_loss(seed, quorate, quiet, monkey
     site = month.site
     for day in range(30):
         month.live(day)
-    month.end()
-    assert month.failures == []
+    promoted = month.end()
+    assert month.failures == [] and lifted(promoted.err) == ["totals"]
     for name in ("dlq.jobs", "repartition"):
         assert f"{name}-0: the source has purged" in month.said
     assert site.run(bounds(site.old, "events"))[0] > 0 and len(site.keys("points")) < 20
     assert len(site.run(visible(site.old, "table"))) < 60
     site.run(pause(site.old, 2))  # Each cluster checks retention by itself.
+    assert len(month.orders) == 30 and len(site.run(visible(site.old, "totals"))) == 31
+    assert site.run(visible(month.spare.client(), "back")) == month.orders
     for copy in (site.new, month.spare.client()):
         for name in TOPICS:
             old, new = [site.run(visible(each, name)) for each in (site.old, copy)]

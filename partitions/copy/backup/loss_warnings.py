@@ -18,6 +18,7 @@ from partitions.copy.backup.packed import PackedList
 from partitions.copy.backup.repository import Repository
 from partitions.copy.comparison import is_purge
 from partitions.copy.model import CopiedOffset, SourceTopic
+from partitions.copy.retention import retention_ms
 
 
 class Sign(NamedTuple):
@@ -56,6 +57,7 @@ class Accidents:
     ) -> None:
         self._repository = repository
         self._point = point
+        self._keys = keys
         self._oldest_key = keys[0]
         self._previous_key = keys[index - 1] if index else ""
         self._deleted = [each for each in point.deleted if each.last_point >= keys[0]]
@@ -150,19 +152,40 @@ class Accidents:
 
     async def _has_expired(self, topic: SourceTopic, before: RecoveryPoint) -> bool:
         """Return whether ordinary retention explains why a topic has lost the records that it had
-        in the earlier recovery point `before`. The retention settings are taken from that point."""
-        now = dict(topic.spans())
+        in the earlier recovery point `before`.
+
+        That point may already have a mistaken retention. So the settings under which the records
+        were written must explain it too.
+        """
+        now, written = dict(topic.spans()), None
         for old, partition, copy, span in before.partitions():
             if not (new := now.get(partition)) or not span.start < span.end <= new.start:
                 continue
-            if new.start < new.end and int(old.effective.get("retention.bytes", -1)) >= 0:
-                continue
-            age_ms = int(old.effective.get("retention.ms", -1))
             segments = await self._repository.segments(layout.folder_of(partition, copy.generation))
             latest_ms = max((e.latest_ms for e in segments if e.start < span.end), default=-1)
-            if age_ms < 0 or latest_ms + age_ms > self._point.description.taken_ms:
+            times = (e.oldest_ms for e in segments if e.end > span.start and e.size)
+            written = written or await self._as_of(old, next(times, latest_ms), before)
+            sizes = [int(each.effective.get("retention.bytes", -1)) for each in (written, old)]
+            if new.start < new.end and 0 <= sizes[0] <= sizes[1]:
+                continue
+            ages_ms = [retention_ms(each.effective) for each in (written, old)]
+            if min(ages_ms) < 0 or latest_ms + max(ages_ms) > self._point.description.taken_ms:
                 return False
         return True
+
+    async def _as_of(self, topic: SourceTopic, time_ms: int, point: RecoveryPoint) -> SourceTopic:
+        """Return a topic of `point` as it was at an earlier time, or else in its first point."""
+        at = low = max(0, history.index_at(self._keys, time_ms))
+        high = history.index_at(self._keys, point.description.taken_ms)
+        while low < high:
+            earlier = await self._earlier(self._keys[at])
+            listed = earlier.description.topics if earlier else []
+            if found := [each for each in listed if each.id == topic.id]:
+                topic, high = found[0], at
+            else:
+                low = at + 1
+            at = (low + high) // 2
+        return topic
 
     def _is_purged(self, topic: SourceTopic) -> bool:
         offsets: dict[int, dict[str, CopiedOffset]] = {}

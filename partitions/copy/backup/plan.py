@@ -320,14 +320,19 @@ async def _planned(
     )
     while len(spans) > len(topic.partitions) and spans[-1].start == spans[-1].end:
         spans.pop()  # it was added after the time
-    if origin.before is not None:
-        plan.differences += [
-            str(fault)
-            if fault.kind is CopyFaultKind.TOMBSTONES
-            else f"the backup is behind in {fault}"
-            for fault in origin.before.faults
-            if fault.topic == topic.name and not fault.is_copied_anew
-        ]
+    faults = list(origin.before.faults) if origin.before else []
+    # The later point's faults matter where the chosen time lies beyond all that it has.
+    for fault in origin.after.faults if origin.after else ():
+        if fault.topic == topic.name and fault.kind is CopyFaultKind.UNAVAILABLE:
+            number = fault.partition or 0
+            later = copy_in(origin.after, SourcePartition(topic.id, number))
+            if later and number < len(spans) and spans[number].end == later[1].end:
+                faults.append(fault)
+    plan.differences += [
+        str(fault) if fault.kind is CopyFaultKind.TOMBSTONES else f"the backup is behind in {fault}"
+        for fault in faults
+        if fault.topic == topic.name and not fault.is_copied_anew
+    ]
     if (
         origin.after is not None
         and topic.tombstones_ms is not None
@@ -364,7 +369,7 @@ async def _partition(
         plan.differences.append(f"{where} was copied anew later, so it ends at the recovery point")
     if (earliest := before or after) is None:
         plan.segments[topic_partition] = repository.packed(BackupSegment)
-        plan.differences.append(f"{where} is empty: the backup has never reached its leader")
+        plan.differences.append(f"{where} is empty: the backup has never read it")
         return OffsetSpan(0, 0)
     copy, span = earliest
     segments = await repository.segments(layout.folder_of(topic_partition, copy.generation))

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from itertools import zip_longest
 
 from msgspec.structs import replace
@@ -150,6 +150,40 @@ def positions_of(point: RecoveryPoint) -> dict[SourcePartition, CopyPosition]:
         )
         for _, partition, copy, span in point.partitions()
     }
+
+
+def with_first_ends(point: RecoveryPoint, ends: Mapping[SourcePartition, int]) -> RecoveryPoint:
+    """Return the point, with the fault of each unfinished first copy set to the whole range of that
+    copy. So the next writer knows where it ends."""
+    faults = list(point.faults)
+    for index, partition, copy, span in _unavailable(point):
+        if span.end < ends.get(partition, 0):
+            faults[index] = replace(faults[index], start=copy.first, end=ends[partition])
+    return replace(point, faults=faults)
+
+
+def first_ends_of(point: RecoveryPoint) -> dict[SourcePartition, int]:
+    """Return the ends that `with_first_ends` has put into a point. Only their faults begin below
+    the end of what is copied."""
+    return {
+        partition: point.faults[index].end
+        for index, partition, _, span in _unavailable(point)
+        if point.faults[index].start < span.end
+    }
+
+
+def _unavailable(
+    point: RecoveryPoint,
+) -> Iterator[tuple[int, SourcePartition, PartitionCopy, OffsetSpan]]:
+    """Yield each partition that has a fault of the kind UNAVAILABLE, after that fault's index."""
+    indexes = {
+        (fault.topic, fault.partition): index
+        for index, fault in enumerate(point.faults)
+        if fault.kind is CopyFaultKind.UNAVAILABLE
+    }
+    for topic, partition, copy, span in point.partitions() if indexes else ():
+        if (index := indexes.get((topic.name, partition.partition))) is not None:
+            yield index, partition, copy, span
 
 
 def _with_offsets(

@@ -13,7 +13,6 @@ from typing import Final
 import msgspec
 from msgspec.structs import astuple, replace
 
-from metadata.input.text import hint
 from metadata.settings import broker_definition
 from metadata.settings.consistency import DEAD_LETTERS
 from metadata.settings.delays import DELAY_TARGET
@@ -21,7 +20,7 @@ from metadata.settings.tiering import URL
 from partitions.client import Client, configs, imports, users
 from partitions.copy.backup import clients, layout, own_credentials
 from partitions.copy.backup.encryption import Passphrase
-from partitions.copy.backup.expiry import expires_at_once
+from partitions.copy.backup.expiry import expires_at_once, is_too_large
 from partitions.copy.backup.files import STORE, USERS
 from partitions.copy.backup.history import index_at, point_keys
 from partitions.copy.backup.layout import BackupSegment, RecoveryPoint
@@ -55,6 +54,7 @@ from partitions.copy.model import (
     SourcePartition,
     SourceTopic,
 )
+from partitions.copy.retention import lifted_text
 from partitions.records import iter_records, split_batches
 from partitions.registry.state import RegistryState
 
@@ -364,22 +364,17 @@ class BackupRestore:
                     self.plan.notices.append(f"{topic.name}: {key}={given[key]} deletes records")
                     continue
                 given[key] = "-1"
-                option = f"--config {key}={effective[key]}"
-                back = hint("quorate topic alter", topic.name, options=option)
+                value = effective[key]
+                text = lifted_text(topic.name, key, value, "would delete restored records at once")
                 if key == "retention.ms":
-                    back += f"; a drill can keep the value with `restore {option}`"
-                self.target.differs(
-                    f"topic {topic.name}: {key} is -1, because {effective[key]} would delete "
-                    f"restored records at once: {back}"
-                )
+                    text += f"; a drill can keep the value with `restore --config {key}={value}`"
+                self.target.differs(text)
         return replace(topic, settings=topic.settings | given)
 
     async def _exceeded(self, topic: SourceTopic, effective: Mapping[str, str]) -> list[str]:
-        size = int(effective.get("retention.bytes", -1))
-        sizes = [sum(each.size for each in self.plan.segments[p]) for p, _ in topic.spans()]
-        is_large = max(sizes, default=0) >= size + int(effective.get("segment.bytes", 0))
         is_old = await expires_at_once(self._repository, self.plan, self._choice, topic, effective)
-        return ["retention.ms"] * is_old + ["retention.bytes"] * (size >= 0 and is_large)
+        is_large = await is_too_large(self._repository, self.plan, topic, effective)
+        return ["retention.ms"] * is_old + ["retention.bytes"] * is_large
 
     async def _try_topics(self, present: Collection[str]) -> None:
         description, target = self.plan.description, self.target

@@ -15,7 +15,7 @@ from partitions.copy.backup.decisions import DecisionLog
 from partitions.copy.backup.encryption import Passphrase
 from partitions.copy.backup.files import FileWriter, ReadStore, no_store
 from partitions.copy.backup.layout import Audited, RecoveryPoint
-from partitions.copy.backup.points import make_point, positions_of
+from partitions.copy.backup.points import first_ends_of, make_point, positions_of, with_first_ends
 from partitions.copy.backup.repository import Repository, cover
 from partitions.copy.backup.tail import BackupTail
 from partitions.copy.model import (
@@ -108,7 +108,7 @@ class BackupTarget:
             partition: self._first_ends.get(partition, span.end)
             for partition, span in spans.items()
             if span and not any(partition in saved for saved in offers[1:])
-        }
+        } | (first_ends_of(cycles.point) if cycles.point else {})
         highest = max(
             [
                 cycles.decided.highest_generation(),
@@ -198,10 +198,12 @@ class BackupTarget:
                 and lost.end > span.start
             ):
                 lowest[topic_partition] = copy.generation + 1
-                cycles.damage.append(
+                text = (
                     f"{topic.name}-{topic_partition.partition}: the backup has lost "
                     f"{offsets_text(lost.start, lost.end)}; the partition is copied anew"
                 )
+                if text not in cycles.damage:
+                    cycles.damage.append(text)
         return lowest
 
     async def held(self) -> Collection[str]:
@@ -210,9 +212,9 @@ class BackupTarget:
         base = self.cycles.point
         return [topic.name for topic in base.description.topics] if base else []
 
-    def first_end(self, partition: SourcePartition) -> int:
-        """Return the end of a partition's first copy, or 0 if it is in a recovery point."""
-        return self._first_ends.get(partition, 0)
+    def is_first_copy(self, partition: SourcePartition, offset: int) -> bool:
+        """Return whether a copy at `offset` is below the end of the partition's first copy."""
+        return offset < self._first_ends.get(partition, 0)
 
     async def _resumed(
         self, partition: SourcePartition, known: CopyPosition | None, span: OffsetSpan
@@ -284,6 +286,7 @@ class BackupTarget:
         files = await self._files.write(cycles.number, description.users, store, before)
         base = cycles.key, cycles.point
         point = make_point(description, positions, faults, base, cycles.decided, self._other_bases)
+        point = with_first_ends(point, self._first_ends)
         await cycles.publish(replace(point, files=files, audited=self._audited))
         self._published = cycles.number
 

@@ -11,6 +11,7 @@ from msgspec.structs import replace
 
 from partitions.client import Client, Network
 from partitions.copy.backup.cycles import Outdated
+from partitions.copy.backup.points import positions_of
 from partitions.copy.backup.repository import ObjectAccessDenied
 from partitions.copy.backup.target import BackupTarget
 from partitions.copy.comparison import CopyComparison, compare
@@ -92,6 +93,15 @@ class BackupWriter(Copier):
     async def _attempt(self) -> CopyCycle:
         await self.target.cycles.announce(await self._cluster_id())
         return await super()._cycle()
+
+    def _may_finish(self) -> bool:
+        """Return False while a partition that is copied anew has not reached the end of its former
+        copy. A recovery point would then have less than the last one, which a prune may remove."""
+        point = self.target.cycles.point
+        saved = positions_of(point) if point and self._postponed else {}
+        return all(
+            t.reading.offset >= saved[p].offset for p, t in self._postponed.items() if p in saved
+        )
 
     async def _handed_over(self, done: CopyCycle) -> CopyCycle:
         """After a `--full` backup, make other processes that write to the same backup continue from

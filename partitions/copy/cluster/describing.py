@@ -255,6 +255,13 @@ async def _hide_topics(
     return bool(given and await hidden(client, {_ANY_NAME, *filter(wanted, names - {"*"})}))
 
 
+async def describe_topics(client: Client, wanted: Callable[[str], bool]) -> list[SourceTopic]:
+    """Describe only the settings and offset ranges of the topics that `wanted` selects."""
+    listed = _topics_of(await latest_metadata(client), wanted)
+    entries, spans = await _topic_settings(client, listed), await _spans(client, listed)
+    return [_topic(listed[n], entries[n], spans, {}) for n in listed if entries.get(n)]
+
+
 def _topics_of(
     metadata: wire.metadata.MetadataResponse, wanted: Callable[[str], bool]
 ) -> dict[str, Listed]:

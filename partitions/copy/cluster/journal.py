@@ -118,9 +118,11 @@ class MirrorJournal:
         source cluster that was passed to `load`."""
         return self._sections.setdefault((self._cluster_id, name), {})
 
-    def first_end(self, copy_id: str, partition: int) -> int:
-        """Return a partition's entry in FIRST_ENDS, or 0 if it has none."""
-        return int(self.section(FIRST_ENDS).get(f"{copy_id} {partition}", ["0"])[0])
+    def is_first_copy(self, copy_id: str, partition: int, offset: int) -> bool:
+        """Return whether a copy that ends at `offset` is below its entry in FIRST_ENDS. Without an
+        entry, only a copy that has not begun is a first copy."""
+        entry = self.section(FIRST_ENDS).get(f"{copy_id} {partition}")
+        return offset < int(entry[0]) if entry else offset == 0
 
     def of_all_sources(self, name: str) -> list[tuple[str, list[str]]]:
         """Return the keys and values that the mirror's journal has in the section `name`, for all

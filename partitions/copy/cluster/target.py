@@ -228,9 +228,9 @@ class ClusterTarget:
         """
         return ()
 
-    def first_end(self, partition: SourcePartition) -> int:
-        """Return 0, because a restore never skips records."""
-        return 0
+    def is_first_copy(self, partition: SourcePartition, offset: int) -> bool:
+        """Return False, because a restore never skips records."""
+        return False
 
     async def defaults(self) -> tuple[dict[str, str], int]:
         """Return the settings that a new topic would get in the target, and the number of

@@ -13,5 +13,6 @@ only changes what it wrote itself, and nothing that affects a promoted topic.
     status          compares both clusters
     tails           reads the last records of partitions, to compare them
     promotion       ends the mirror of some topics; `opening` is its last step
+    expiry          finds the topics whose retention a promotion has to lift
     promoted        finds the topics that are already promoted
 """

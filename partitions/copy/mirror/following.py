@@ -280,22 +280,25 @@ class MirrorTarget(ClusterTarget):
     def _in_copy(self, topic_partition: SourcePartition) -> tuple[str, int]:
         return self._ids[topic_partition.topic_id].hex(), topic_partition.partition
 
-    async def _record_first_ends(self, positions: Collection[SourcePartition]) -> None:
+    async def _record_first_ends(self, positions: dict[SourcePartition, CopyPosition]) -> None:
+        """Record where the first copies of new partitions end. A partition that had no offsets then
+        has caught up at 0, and gets that position."""
         known = self.journal.section(FIRST_ENDS)
-        ends = {
-            "{} {}".format(*self._in_copy(partition)): [str(span.end)]
+        empty = {
+            partition: ("{} {}".format(*self._in_copy(partition)), [str(span.end)])
             for topic in self._topics.values()
             for partition, span in topic.spans()
             if span and partition not in positions
         }
         await self.journal.record(
-            FIRST_ENDS, {key: known.get(key, end) for key, end in ends.items()}
+            FIRST_ENDS, {key: known.get(key, end) for key, end in empty.values()}
         )
+        at_zero = CopyPosition(0, 0, self._client.network.wall_ms())
+        positions |= {each: at_zero for each in empty if not self.is_first_copy(each, 0)}
 
-    def first_end(self, partition: SourcePartition) -> int:
-        """Return the end of a partition's first copy. The journal has it, so that it also holds for
-        a restarted mirror and for a promotion."""
-        return self.journal.first_end(*self._in_copy(partition))
+    def is_first_copy(self, partition: SourcePartition, offset: int) -> bool:
+        """Ask the journal, so that a restarted mirror, its status and a promotion agree."""
+        return self.journal.is_first_copy(*self._in_copy(partition), offset)
 
     async def write(
         self,
@@ -470,12 +473,15 @@ class Mirror(Copier):
         self._clients = source, target
 
     async def _copy(
-        self, tasks: dict[SourcePartition, PartitionCopyTask], description: ClusterDescription
+        self,
+        tasks: dict[SourcePartition, PartitionCopyTask],
+        description: ClusterDescription,
+        until_s: float,
     ) -> None:
         """Copy the outstanding records. Then, for compacted partitions that may have missed
         tombstones, compare the copy's keys with the source's. That must happen before the groups'
         offsets in these partitions are written."""
-        await super()._copy(tasks, description)
+        await super()._copy(tasks, description, until_s)
         faulty = {fault.topic for fault in self._faults}
         for topic, partition, cause in await self.target.compare_keys(self.positions, faulty):
             self._report(topic, partition, cause)
@@ -519,10 +525,8 @@ class Mirror(Copier):
             is_first = purge.topic in ids and ids[purge.topic] not in journal.section(PURGED)
             if is_first:
                 await journal.record(PURGED, {ids[purge.topic]: [text]})
-            if purge.kind is CopyFaultKind.OVERTAKEN:
+            if is_first or purge.kind is CopyFaultKind.OVERTAKEN:
                 self.target.differs(text)
-            elif is_first:
-                self.target.differs(f"{text}; further purges of this topic are not named")
         if journal.is_denied:
             self.target.differs(DENIED)
         return done

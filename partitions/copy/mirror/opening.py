@@ -6,15 +6,20 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping
 from contextlib import contextmanager
 
-from partitions.client import Client, ClientError, TopicPartition, delays, offsets, results
+from msgspec.structs import replace
+
+from partitions.client import Client, ClientError, TopicPartition, configs, delays, offsets, results
 from partitions.copy.cluster import copy_states, delay_topics, describing
 from partitions.copy.cluster.copy_states import CopyState
 from partitions.copy.cluster.journal import DELAY_TOPICS, OPENED, PROMOTED, STATELESS, MirrorJournal
 from partitions.copy.cluster.target import ClusterTarget
 from partitions.copy.mirror import groups
+from partitions.copy.mirror.expiry import expiring_early
 from partitions.copy.mirror.status import MirroredPartition
 from partitions.copy.mirror.tombstones import Doubts
+from partitions.copy.mirror.topic_settings import TopicSettings
 from partitions.copy.model import JOURNAL, ClusterDescription, CopyError
+from partitions.copy.retention import lifted_text
 
 
 async def _delay_topic_targets(target: Client) -> dict[str, str]:
@@ -81,7 +86,12 @@ class Opening:
         self.differences: list[str] = []
         """A warning for each thing, such as the delivery of delayed records, that will not continue
         exactly as in the source cluster once the mirrored topics are open to producers."""
+        self.notices: list[str] = []
+        """A message for each topic whose retention was lifted."""
         self._target = target
+        self._originals = {topic.id: topic for topic in source.topics} if source else {}
+        self._journals: dict[str, MirrorJournal] = {}
+        """The journals that could be read, by the id of their source cluster."""
         self._unbound = {t.name for t in source.topics if not t.is_bound} if source else set()
         self._exported = {t.name for t in source.topics if t.delay_states} if source else set()
         self._has_state: dict[str, bool] = {}
@@ -91,12 +101,13 @@ class Opening:
         for each in partitions:
             self._ends.setdefault(each.topic, []).append(-1 if each.end is None else each.end)
 
-    async def run(self, *, redelivers: bool, is_forced: bool) -> None:
+    async def run(self, source: Client | None, *, redelivers: bool, is_forced: bool) -> None:
         """Open the mirrored topics to producers.
 
         Before that, this records the promotion in the mirror's journal, restarts the retention time
-        of the groups' offsets, and decides which records the delay topics will deliver. `is_forced`
-        means that the comparison with the source found differences, or was impossible.
+        of the groups' offsets, decides which records the delay topics will deliver, and lifts any
+        retention that would delete too much. `is_forced` means that the comparison with the source
+        found differences, or was impossible.
         """
         copies = {
             n: m for n, m in (await copy_states.mirrored(self._target)).items() if n in self._ends
@@ -118,7 +129,26 @@ class Opening:
                 self.differences.append(delay_topics.unbound_text(delay_topic, topic, why))
             else:
                 targets[delay_topic] = topic
+        with self._unless_forced("retention may delete records that the source keeps", is_forced):
+            await self._lift_retention(source, copies)
         self.differences += await delay_topics.open_topics(self._target, copies, targets)
+
+    async def _lift_retention(self, source: Client | None, states: Mapping[str, CopyState]) -> None:
+        """Set `retention.ms` to -1 where it may at once delete records that the source keeps,
+        unless an operator has set it in the target."""
+        copies, originals, key = {}, {}, "retention.ms"
+        for copy in await describing.describe_topics(self._target, states.__contains__):
+            state = states[copy.name]
+            if original := self._originals.get(state.topic_id):
+                originals[copy.name] = original
+            journal = self._journals.get(state.cluster_id)
+            topic = original or replace(copy, id=state.topic_id)
+            if not journal or key not in TopicSettings(journal).foreign(topic, copy.settings):
+                copies[copy.name] = copy
+        for name in await expiring_early(self._target, copies, source, originals):
+            await configs.alter(self._target, configs.ConfigOwnerType.TOPIC, {name: {key: "-1"}})
+            effect = "may at once delete records that the source keeps"
+            self.notices.append(lifted_text(name, key, copies[name].effective[key], effect))
 
     @contextmanager
     def _unless_forced(self, effect: str, is_forced: bool) -> Iterator[None]:
@@ -139,11 +169,12 @@ class Opening:
         It also reads from the journal which delay topics have a copied delivery state, and warns
         about partitions that may have missed tombstones.
         """
-        journal = MirrorJournal(self._target)
         listed = (await describing.latest_metadata(self._target)).topics
         ids = {topic.name: topic.topic_id.hex() for topic in listed}
         for cluster_id in sorted({copy_state.cluster_id for copy_state in copies.values()}):
+            journal = MirrorJournal(self._target)
             await journal.load(cluster_id)
+            self._journals[cluster_id] = journal
             names = {m.topic_id: name for name, m in copies.items() if m.cluster_id == cluster_id}
             for topic_id, value in journal.section(DELAY_TOPICS).items():
                 if topic_id in names:

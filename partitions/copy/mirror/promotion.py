@@ -120,8 +120,14 @@ class Promotion:
         if dry_run or (outcome.obstacles and not force):
             return outcome
         opening = Opening(self._target, outcome.partitions, self._description)
-        await opening.run(redelivers=self._redelivers, is_forced=bool(outcome.obstacles))
-        return outcome._replace(is_open=True, obstacles=outcome.obstacles + opening.differences)
+        await opening.run(
+            self._source, redelivers=self._redelivers, is_forced=bool(outcome.obstacles)
+        )
+        return outcome._replace(
+            is_open=True,
+            obstacles=outcome.obstacles + opening.differences,
+            notices=(*outcome.notices, *opening.notices),
+        )
 
     async def _wait(
         self, mirrored: Mapping[str, CopyState], wait_s: float, dry_run: bool

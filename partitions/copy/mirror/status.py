@@ -252,12 +252,14 @@ class _Audit:
         for number, (span, copied) in enumerate(
             zip(topic.partitions, copy.partitions, strict=False)
         ):
-            if not (span and copied and 0 < copied.end < span.start):
+            if not (span and copied and copied.end < span.start):
+                continue
+            if self._journal.is_first_copy(copy.id, number, copied.end):
                 continue
             if is_purged(there, topic, number, copied.end):
                 text = f"{topic.name}-{number}: {purge_text(copied.end, span.start)}"
                 yield ComparisonFinding(CopySubject.PARTITION, CopyVerdict.NOTICE, text)
-            elif copied.end >= self._journal.first_end(copy.id, number):
+            else:
                 self.overtaken.add(topic.name)
                 text = overtaken_text(copied.end, span.start)
                 yield ComparisonFinding(

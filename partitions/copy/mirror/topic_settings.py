@@ -35,7 +35,7 @@ class TopicSettings:
         return {
             key: f"topic {topic.name}: {key} stays {own.get(key, 'unset')}, as it is in this "
             f"cluster; the source has {theirs.get(key, 'none')}"
-            for key in sorted(self._foreign(topic, own))
+            for key in sorted(self.foreign(topic, own))
             if (settings.follows_source(key) or key in topic.settings)
             and not _is_same(key, own.get(key), theirs.get(key))
         }
@@ -61,10 +61,10 @@ class TopicSettings:
         `own` has the topic's current settings. `write` sends the changes, and returns whether the
         cluster accepted them.
         """
-        if len(self._recorded(topic)) == 1 and changes.keys() <= self._foreign(topic, own):
+        if len(self._recorded(topic)) == 1 and changes.keys() <= self.foreign(topic, own):
             return
         await self._journal.catch_up()
-        foreign, last = self._foreign(topic, own), self._made(topic, own)[-1]
+        foreign, last = self.foreign(topic, own), self._made(topic, own)[-1]
         before = {k: v for k, v in own.items() if k not in foreign and _is_copied(k)}
         before |= {key: last[key] for key in foreign if key in last}
         changes = {key: value for key, value in changes.items() if key not in foreign}
@@ -84,7 +84,8 @@ class TopicSettings:
         else:  # From now on, the former value would be the operator's.
             await self._record(topic, [after if is_accepted else before])
 
-    def _foreign(self, topic: SourceTopic, own: Settings) -> set[str]:
+    def foreign(self, topic: SourceTopic, own: Settings) -> set[str]:
+        """Return the names of the settings that an operator has changed in the topic's copy."""
         made = self._made(topic, own)
         return {
             key

@@ -8,7 +8,7 @@ import textwrap
 from functools import partial
 from random import Random
 
-from partitions.client import topics
+from partitions.client import configs, topics
 from partitions.client.groups import progress
 from partitions.copy.backup import layout
 from partitions.copy.backup.encryption import Passphrase
@@ -26,6 +26,7 @@ from partitions.registry import topic as registry_topic
 from partitions.registry.records import SchemaValue
 from partitions.testing import Promise, SimCluster
 from partitions.testing.command import SimCommand
+from partitions.testing.logs import quiet_logs
 from partitions.testing.object_store import MemoryBucket
 from partitions.testing.reading import visible
 
@@ -66,8 +67,10 @@ class Process(SimCommand):
         ask = partial(cluster_id_of, client)
         return BackupWriter(source, target, cluster_id=ask, network=self, bytes_per_second=rate)
 
-    def mirror(self):
-        return Mirror(self.client(self._site.source), self.client(self._site.target))
+    def mirror(self, rate=None):
+        return Mirror(
+            self.client(self._site.source), self.client(self._site.target), bytes_per_second=rate
+        )
 
     async def restore(self, into=None, options=None, **choice):
         client = self.client(into or self._site.target)
@@ -123,6 +126,23 @@ class Site:
         batch = build_batch(written, base_timestamp=at_ms or self.now_ms(), **options)
         return await (client or self.old).produce(name, partition, bytes(batch))
 
+    async def transact(self, producer, name, *values, at_ms=None):
+        """One committed transaction."""
+        await producer.add([(name, 0)])
+        own = {"producer_id": producer.identity[0], "producer_epoch": producer.identity[1]}
+        own |= {"base_sequence": 0, "transactional": True}
+        await self.write(name, *values, client=producer, at_ms=at_ms, **own)
+        await producer.end(commits=True)
+
+    async def configure(self, name, settings, client=None):
+        await configs.alter(client or self.old, configs.ConfigOwnerType.TOPIC, {name: settings})
+
+    async def check_retention_every(self, interval_ms, client=None):
+        """Restores and mirrors copy this setting."""
+        setting = {"log.retention.check.interval.ms": str(interval_ms)}
+        await configs.alter(client or self.old, configs.ConfigOwnerType.BROKER, {"": setting})
+        await self.sleep(2 * SECOND_US)
+
     async def register(self, subject, number, schema_id, text, client=None, **more):
         client = client or self.old
         await topics.create(client, SCHEMAS, 1, self.nodes, registry_topic.CONFIGS, exist_ok=True)
@@ -137,6 +157,12 @@ class Site:
                 if key.startswith(folder)
             ]
         )
+
+
+def tell(story, *arguments):
+    with quiet_logs():
+        site = Site()
+        site.run(story(site, *arguments))
 
 
 def framed(schema_id):

@@ -367,7 +367,7 @@ MUTANTS = [
     (MirrorTarget._has_ended, "any(map(self._wanted, names))", "False", "a_finished", ()),
     (promoted.open_topics, "copies |= others", "pass", "a_promotion_without", ()),
     (promoted.open_topics, "hidden(target, unlisted)", "hidden(target, [])", "a_hidden", ()),
-    (TopicSettings._foreign, "if not any(", "if False and any(", "a_topics_setting", ()),
+    (TopicSettings.foreign, "if not any(", "if False and any(", "a_topics_setting", ()),
     (TopicSettings.follow, "before, after])", "before])", "a_setting_of_a_killed", ()),
     (groups._is_the_mirrors, "str(offset) in recorded[1:] and", "recorded and", "only_the", ()),
     (groups.GroupFollower._remove, "p not in in_source and", "", "a_partial", (False,)),

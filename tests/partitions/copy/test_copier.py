@@ -52,7 +52,7 @@ MUTANTS = [
     ),
     (ClusterSource._diverged, "if ends and", "if False and", "a_truncated_source_is"),
     (ClusterSource._compared, "== at.last_batch", "", "a_truncated_source_stops"),
-    (Copier._skips_ahead, "if task.is_new:", "if True:", "retention_that_overtakes"),
+    (Copier._skips_ahead, "task.is_new and task.anew", "True", "retention_that_overtakes"),
     (may_lack_tombstones, ">= kept_ms", "< 0", "a_missed_tombstone"),
     (BackupTarget._resumed, "if not segment.key:", "if True:", "a_killed_backup"),
     (BackupCycles.claim, "if keys != [own]:", "if False:", "another_clusters"),

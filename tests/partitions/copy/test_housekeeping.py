@@ -4,24 +4,29 @@ from __future__ import annotations
 
 import pytest
 
+from metadata.input.dates import iso
 from partitions.client import TopicPartition, offsets, topics
 from partitions.copy import batches, copier
 from partitions.copy.backup import expiry, verification
+from partitions.copy.backup.loss_warnings import Accidents
 from partitions.copy.backup.restore import RestoreOptions
 from partitions.copy.backup.target import BackupTarget
 from partitions.copy.cluster import describing
 from partitions.copy.cluster.source import ClusterSource
+from partitions.copy.mirror.expiry import expiring_early
 from partitions.copy.mirror.following import Mirror, MirrorTarget
+from partitions.copy.mirror.opening import Opening
 from partitions.copy.mirror.promotion import Promotion
 from partitions.copy.mirror.status import status
-from partitions.copy.model import CopyFaultKind
+from partitions.copy.model import CopyFaultKind, CopyRefused
+from partitions.copy.retention import FirstSegment
 from partitions.records import Record
 from partitions.testing.reading import bounds, latest, visible
 from partitions.testing.transactions import SimCommitter
-from tests.partitions.copy.kit import COMPACTED, SECOND_US, mutate, values
+from tests.partitions.copy.kit import COMPACTED, SECOND_US, mutate, tell, values
 from tests.partitions.copy.stories import settings_of
 from tests.partitions.copy.test_mirror import everything
-from tests.partitions.copy.test_rewinds import compact, cycles_of, snapshot, tell
+from tests.partitions.copy.test_rewinds import compact, cycles_of, snapshot
 
 T0 = TopicPartition("t", 0)
 HOUR_MS = 3_600_000
@@ -73,25 +78,84 @@ def test_all_records_lift_retention_for_any_old_record():
     tell(lambda site: old_topic(site, {}, True, all_records=True))
 
 
-async def overdue_segment(site, clock_error_ms, options, is_named):
-    """The source's next check of retention would have deleted the first segment."""
-    await site.topic("t", 1, {"retention.ms": str(10 * HOUR_MS)} | BY_TIME)
-    await site.sleep(SECOND_US)
-    for age_ms in (11, 5, 0):
-        await site.write("t", b"v", at_ms=site.now_ms() - age_ms * HOUR_MS)
-    process = site.process()
-    process.clock_error_ms = clock_error_ms
-    assert (await process.backup().cycle()).description.topics[0].partitions[0].start == 0
-    restore = await site.restore(options=RestoreOptions(settings=options))
-    assert len(restore.differences + restore.plan.notices) == is_named
+async def mistaken_setting(site, right, wrong):
+    """Several recovery points have the mistake before the source's retention acts on it."""
+    await site.check_retention_every(HOUR_MS)
+    for _ in range(3):
+        await site.backup()
+    await site.topic("t", 1, right)
+    await site.write("t", Record(key=b"k", value=b"v"), at_ms=site.now_ms() - 3 * HOUR_MS)
+    await site.backup()
+    await site.configure("t", wrong)
+    for _ in range(5):
+        last_ms = (await site.backup()).description.taken_ms
+    await site.check_retention_every(1000)
+    assert await values(site.old, "t") == []
+    await site.backup()
+    with pytest.raises(CopyRefused, match=f"t was emptied.*--time {iso(last_ms)}"):
+        await site.restore()
+    (difference,) = (await site.restore(time_ms=last_ms)).differences
+    await site.check_retention_every(1000, site.new)
+    assert "is -1, because" in difference and await values(site.new, "t") == [b"v"]
+
+
+AN_HOUR = {"retention.ms": str(HOUR_MS)}
 
 
 @pytest.mark.parametrize(
-    ("clock_error_ms", "options", "is_named"),
-    [(0, {}, False), (24 * HOUR_MS, {}, True), (0, {"retention.ms": str(4 * HOUR_MS)}, True)],
+    "right, wrong",
+    [
+        ({}, AN_HOUR),
+        ({"retention.ms": "-1"}, AN_HOUR),
+        (AN_HOUR | {"cleanup.policy": "compact"}, {"cleanup.policy": "delete"}),
+        ({}, {"retention.bytes": "0"}),
+    ],
 )
-def test_a_segment_that_had_expired_lifts_nothing(clock_error_ms, options, is_named):
-    tell(overdue_segment, clock_error_ms, options, is_named)
+def test_a_restore_does_not_repeat_a_mistaken_retention(right, wrong):
+    tell(mistaken_setting, right, wrong)
+
+
+async def transactions(site, ages_h, settings=(), after_each=None):
+    await site.topic("t", 1, dict(settings))
+    producer = site.source.transactional_producer("p")
+    await producer.start()
+    for age_h in ages_h:
+        await site.transact(producer, "t", b"v", at_ms=site.now_ms() - age_h * HOUR_MS)
+        if after_each:
+            await after_each()
+    await site.configure("t", AN_HOUR)
+
+
+async def segment_filled_by_markers(site, count, is_lifted):
+    await transactions(site, [2] * count + [0], BY_SIZE, site.backup)
+    await site.backup()
+    assert len((await site.restore()).differences) == is_lifted
+    await site.sleep(3 * SECOND_US)
+    assert len(await values(site.new, "t")) == count + 1
+
+
+@pytest.mark.parametrize("count, is_lifted", [(7, False), (8, True)])
+def test_the_gaps_of_markers_count_towards_a_restored_segment(count, is_lifted):
+    tell(segment_filled_by_markers, count, is_lifted)
+
+
+async def limited_size(site, bytes_max, is_lifted):
+    """Each of the three records has a segment of its own, far below `segment.bytes`."""
+    await site.check_retention_every(HOUR_MS)
+    limit = {"retention.bytes": str(bytes_max)}
+    await site.topic("t", 1, BY_TIME | limit)
+    for age_h in (6, 3, 0):
+        await site.write("t", bytes(430), at_ms=site.now_ms() - age_h * HOUR_MS)
+    await site.backup()
+    assert len((await site.restore()).differences) == is_lifted
+    await site.restore(topics={"t": "kept"}, options=RestoreOptions(settings=limit))
+    await site.check_retention_every(1000, site.new)
+    assert [await bounds(site.new, name) for name in ("t", "kept")] == [(0, 3), (is_lifted, 3)]
+
+
+@pytest.mark.parametrize("bytes_max, is_lifted", [(1000, True), (1001, False)])
+def test_a_size_limit_is_lifted_only_if_it_would_delete_a_segment(bytes_max, is_lifted):
+    tell(limited_size, bytes_max, is_lifted)
 
 
 async def cut_before_a_young_record(site):
@@ -108,6 +172,92 @@ async def cut_before_a_young_record(site):
 
 def test_records_after_the_restored_time_keep_no_segment_alive():
     tell(cut_before_a_young_record)
+
+
+# --- retention at a promotion
+
+
+async def promote(site, has_source=True):
+    """Return whether the retention is lifted, after the target's retention has run."""
+    promotion = Promotion(site.old if has_source else None, site.new, everything)
+    outcome = await promotion.run(0, force=not has_source)
+    assert outcome.is_open and bool(outcome.obstacles) != has_source
+    await site.check_retention_every(1000, site.new)
+    is_lifted = (await settings_of(site.new, "t"))["retention.ms"] == "-1"
+    back = f"quorate topic alter t --config retention.ms={HOUR_MS}"
+    assert sum(back in text for text in outcome.notices) == is_lifted
+    return is_lifted
+
+
+async def promoted_transactions(site, ages_h, settings, is_lifted, has_source=True, start=0):
+    await transactions(site, ages_h, settings)
+    mirror = site.process().mirror()
+    await mirror.cycle()
+    await site.old.delete_records("t", 0, start)
+    await mirror.cycle()
+    assert await promote(site, has_source) == is_lifted
+    kept = [b"v"] * (len(ages_h) - start // 2)
+    assert await values(site.new, "t") == await values(site.old, "t") == kept
+
+
+@pytest.mark.parametrize("has_source", [True, False])
+@pytest.mark.parametrize(
+    "ages_h, settings, start, is_lifted",
+    [
+        ([2, 2], {}, 0, True),
+        ([0, 2], {}, 0, False),
+        ([2, 0], {}, 0, False),
+        ([2] * 8 + [0], BY_SIZE, 0, True),
+        ([2] * 8 + [0], BY_SIZE, 8, True),
+    ],
+)
+def test_a_promotion_keeps_what_markers_keep(ages_h, settings, start, is_lifted, has_source):
+    tell(promoted_transactions, ages_h, settings, is_lifted, has_source, start)
+
+
+async def overdue_segment(site, has_source):
+    await site.check_retention_every(HOUR_MS)
+    await site.topic("t", 1, AN_HOUR | BY_TIME)
+    for age_h in (3, 0):
+        await site.write("t", b"v", at_ms=site.now_ms() - age_h * HOUR_MS)
+    await site.process().mirror().cycle()
+    assert await promote(site, has_source) != has_source
+    assert [await bounds(each, "t") for each in (site.old, site.new)] == [(0, 2), (has_source, 2)]
+
+
+@pytest.mark.parametrize("has_source", [True, False])
+def test_a_promotion_lifts_nothing_if_it_sees_that_the_source_would_delete_too(has_source):
+    tell(overdue_segment, has_source)
+
+
+async def retention_of_the_target(site, has_source):
+    await transactions(site, [2])
+    await site.process().mirror().cycle()
+    await site.configure("t", {"retention.ms": "60000"}, site.new)
+    assert not await promote(site, has_source)
+    assert await values(site.new, "t") == []
+
+
+@pytest.mark.parametrize("has_source", [True, False])
+def test_a_promotion_keeps_a_retention_that_was_set_in_the_target(has_source):
+    tell(retention_of_the_target, has_source)
+
+
+def test_a_promotion_names_a_purge_once_and_a_group_beyond_the_end():
+    async def story(site):
+        await site.topic("t")
+        await site.write("t", b"0")
+        await site.process().mirror().cycle()
+        await site.write("t", b"1")
+        await offsets.commit(site.old, "g", {T0: 9})
+        await site.old.delete_records("t", 0, 2)
+        outcome = await Promotion(site.old, site.new, everything).run(0)
+        assert outcome.obstacles == [] and outcome.notices == (
+            "t-0: the source has purged offset 1, consumed but not copied",
+            "group g has offset 2 in t-0, and 9 in the source, which is beyond the partition's end",
+        )
+
+    tell(story)
 
 
 # --- compaction
@@ -288,6 +438,24 @@ def test_a_partition_that_has_caught_up_is_no_first_copy(kind, saved):
     tell(overtaken_later_copy, kind, saved)
 
 
+async def overtaken_while_empty(site, kind, start):
+    await site.topic("t")
+    await fill(site, start)
+    await site.old.delete_records("t", 0, start)
+    await cycles_of(site, kind, False)()
+    await fill(site, 3)
+    await site.old.delete_records("t", 0, start + 2)
+    if kind == "mirror":
+        assert (await status(site.new, site.old, everything)).comparison.texts("different")
+    assert kinds(await cycles_of(site, kind, False)()) == ["overtaken"]
+
+
+@BOTH
+@pytest.mark.parametrize("start", [0, 2])
+def test_an_empty_partition_has_caught_up_whatever_its_offset(kind, start):
+    tell(overtaken_while_empty, kind, start)
+
+
 def test_a_full_backup_is_no_first_copy():
     tell(lambda site: overtaken_later_copy(site, "backup", 1, is_full=True))
 
@@ -321,10 +489,25 @@ def test_a_restarted_mirror_knows_its_first_copies():
 
 
 MUTANTS = [
-    (expiry._loses_a_segment, "size + added > bytes_max", "False", (old_topic, BY_SIZE, True)),
-    (expiry._loses_a_segment, "time_ms - first_ms > ms_max", "False", (old_topic, BY_TIME, True)),
-    (expiry._loses_a_segment, "stored.end > span.end", "False", (cut_before_a_young_record,)),
-    (expiry.expires_at_once, "if expires else", "if False else", (overdue_segment, 0, {}, False)),
+    (FirstSegment.rolls, "self.size + size > self.bytes_max", "False", (old_topic, BY_SIZE, True)),
+    (
+        FirstSegment.rolls,
+        "time_ms - self.first_ms > self._ms_max",
+        "False",
+        (old_topic, BY_TIME, True),
+    ),
+    (expiry._fill, "stored.end > span.end", "False", (cut_before_a_young_record,)),
+    (expiry._loses_a_segment, "(False, True)", "(False,)", (segment_filled_by_markers, 8, True)),
+    (Accidents._as_of, "while low < high", "while False", (mistaken_setting, {}, AN_HOUR)),
+    (expiring_early, "here[at] <= there[at]", "True", (promoted_transactions, [2], {}, True)),
+    (expiring_early, " or is_alike", "", (overdue_segment, True)),
+    (Opening._lift_retention, "not journal", "True", (retention_of_the_target, True)),
+    (
+        MirrorTarget._record_first_ends,
+        "not self.is_first_copy(each, 0)",
+        "False",
+        (overtaken_while_empty, "mirror", 0),
+    ),
     (batches.chunk_of, "end, -1, None", "end, epoch, None", (gap_at_the_end, "mirror")),
     (ClusterSource.read, "result.epoch >= 0", "True", (truncated_after_a_gap, "mirror")),
     (
@@ -355,5 +538,5 @@ MUTANTS = [
 )
 def test_mutant_is_caught(function, right, wrong, story, monkeypatch):
     mutate(monkeypatch, function, right, wrong)
-    with pytest.raises(AssertionError):
+    with pytest.raises((AssertionError, pytest.fail.Exception)):
         tell(*story)

@@ -14,16 +14,9 @@ from partitions.copy.copier import Copier
 from partitions.copy.model import CopyFaultCause, CopyFaultKind, CopyUnavailable, OffsetSpan
 from partitions.object_stores.seam import ObjectStoreUnavailable
 from partitions.records import Record, build_batch
-from partitions.testing.logs import quiet_logs
 from partitions.testing.object_store import Fate
 from partitions.testing.reading import bounds, latest, visible
-from tests.partitions.copy.kit import COMPACTED, SECOND_US, Site, mutate, values
-
-
-def tell(story, *arguments):
-    with quiet_logs():
-        site = Site()
-        site.run(story(site, *arguments))
+from tests.partitions.copy.kit import COMPACTED, SECOND_US, mutate, tell, values
 
 
 async def snapshot(site):

@@ -1,0 +1,228 @@
+"""A mirror or backup that follows its source keeps other topics current during a large copy."""
+
+from __future__ import annotations
+
+import pytest
+
+from partitions.client import TopicPartition, offsets
+from partitions.copy import copier
+from partitions.copy.backup import layout, plan, points, verification
+from partitions.copy.backup.writer import BackupWriter
+from partitions.copy.copier import Copier
+from partitions.testing.reading import bounds, visible
+from tests.partitions.copy.kit import SECOND_US, committed, mutate, tell, values
+
+BOTH = pytest.mark.parametrize("kind", ["backup", "mirror"])
+
+
+class Follower:
+    """Copies about one record of the topic `large` in a second."""
+
+    def __init__(self, site, kind, **options):
+        self.site, self.process, self.cycles = site, site.process(), []
+        self.copier = getattr(self.process, kind)(rate=1024, **options)
+        site.source.spawn(self.copier.follow(1, self.cycles.append))
+
+    async def next_cycle(self):
+        count = len(self.cycles)
+        while len(self.cycles) == count:
+            await self.site.sleep(10_000)
+        return self.cycles[-1]
+
+    async def catch_up(self):
+        now_ms = self.site.now_ms()
+        while (self.copier.progress.current_ms or 0) < now_ms:
+            assert (await self.next_cycle()).faults == []
+        await self.process.kill()
+        assert [fault for done in self.cycles for fault in done.faults] == []
+
+
+async def fill(site, count, partitions=1):
+    for number in range(count):
+        await site.write("large", bytes(900), partition=number % partitions)
+
+
+async def small_beside_large(site, kind, partitions=1, is_first=True, **options):
+    await site.topic("large", partitions)
+    if not is_first:
+        await getattr(site.process(), kind)().cycle()
+    await fill(site, 40, partitions)
+    if options:
+        await site.backup()
+    follower = Follower(site, kind, **options)
+    await site.sleep(SECOND_US)
+    await site.topic("small", 2, {"retention.ms": "15000", "segment.ms": "1000"})
+    sent = [b"%d" % number for number in range(25)]
+    for value in sent:
+        for number in (0, 1):
+            await site.write("small", value, partition=number)
+        await site.sleep(SECOND_US)
+    assert follower.copier.progress.current_ms is None
+    assert (await bounds(site.old, "small"))[0] > 0
+    if options:
+        assert (await site.restore(topics={"large": "whole"})).differences == []
+    await follower.catch_up()
+    assert [text for done in follower.cycles for text in done.notices] == []
+    if kind == "backup":
+        verified = await verification.verify(site.process().repository)
+        assert verified.faults + verified.differences == []
+        await site.restore(all_records=True)
+        assert [await values(site.new, "small", number) for number in (0, 1)] == [sent] * 2
+    assert {at.first for at in follower.copier.positions.values()} == {0}
+    for number in range(partitions):
+        assert await visible(site.new, "large", number) == await visible(site.old, "large", number)
+
+
+@BOTH
+@pytest.mark.parametrize(
+    "partitions, is_first", [(1, True), (4, True), (40, True), (1, False), (40, False)]
+)
+def test_a_large_copy_starves_no_other_topic(kind, partitions, is_first):
+    tell(small_beside_large, kind, partitions, is_first)
+
+
+async def full_backup(site):
+    await small_beside_large(site, "backup", is_full=True)
+
+
+def test_a_full_backup_starves_no_topic_and_makes_no_worse_point():
+    tell(full_backup)
+
+
+async def small_behind_many_large(site):
+    for name in [f"large{number}" for number in range(10)]:
+        await site.topic(name)
+        for _ in range(4):
+            await site.write(name, bytes(1100))
+    await site.topic("small")
+    await site.write("small", b"v")
+    await Follower(site, "mirror").next_cycle()
+    assert await values(site.new, "small") == [b"v"] and (await bounds(site.new, "large0"))[1] < 4
+
+
+def test_each_topic_is_read_in_each_cycle():
+    tell(small_behind_many_large)
+
+
+async def groups_beside_large(site):
+    await site.topic("large")
+    await fill(site, 20)
+    await offsets.commit(site.old, "g", {TopicPartition("large", 0): 20})
+    follower = Follower(site, "mirror")
+    await follower.next_cycle()
+    (offset,) = (await committed(site.new, "g")).values()
+    assert offset <= (await bounds(site.new, "large"))[1] < 20
+    await follower.catch_up()
+    assert await committed(site.new, "g") == await committed(site.old, "g")
+
+
+def test_a_group_is_not_ahead_of_a_postponed_partition():
+    tell(groups_beside_large)
+
+
+async def incomplete_point(site):
+    await site.topic("large")
+    await site.topic("small")
+    await site.write("small", b"v")
+    await site.backup()
+    await fill(site, 20)
+    time_ms = site.now_ms()
+    follower = Follower(site, "backup")
+    await follower.next_cycle()
+    await follower.process.kill()
+    assert (await site.restore(topics={"small": None})).differences == []
+    for name, choice in ("newest", {}), ("between", {"time_ms": time_ms}):
+        differences = (await site.restore(topics={"large": name}, **choice)).differences
+        end = (await bounds(site.new, name))[1]
+        text = f"large-0: offsets from {end} on are not copied yet"
+        assert differences == [f"the backup is behind in {text}"]
+    assert (await verification.verify(site.process().repository)).differences == [text]
+
+
+def test_a_recovery_point_names_what_was_postponed():
+    tell(incomplete_point)
+
+
+async def overtaken_between_cycles(site, kind, is_first):
+    await site.topic("large")
+    if not is_first:
+        await getattr(site.process(), kind)().cycle()
+    await fill(site, 30)
+    for _ in range(2):
+        follower = Follower(site, kind)
+        await follower.next_cycle()
+        await follower.process.kill()
+    await site.old.delete_records("large", 0, 25)
+    done = await getattr(site.process(), kind)().cycle()
+    assert (len(done.notices), len(done.faults)) == (is_first, not is_first)
+
+
+@BOTH
+@pytest.mark.parametrize("is_first", [True, False])
+def test_a_first_copy_outlasts_cycles_and_restarts(kind, is_first):
+    tell(overtaken_between_cycles, kind, is_first)
+
+
+async def overtaken_in_each_cycle(site):
+    await site.topic("large")
+    await fill(site, 80)
+    follower = Follower(site, "mirror")
+    for _ in range(copier.SKIPS_MAX + 1):
+        assert (await follower.next_cycle()).faults == []
+        await site.old.delete_records("large", 0, (await bounds(site.new, "large"))[1] + 1)
+    assert [fault.kind for fault in (await follower.next_cycle()).faults] == ["overtaken"]
+
+
+def test_the_skips_of_a_first_copy_are_counted_across_cycles():
+    tell(overtaken_in_each_cycle)
+
+
+def test_a_cycle_with_many_small_partitions_runs_to_its_end(monkeypatch):
+    async def story(site):
+        await site.topic("wide", 40)
+        await site.backup()
+        for number in range(40):
+            await site.write("wide", bytes(100), partition=number)
+        writer, cycles = site.process().backup(rate=3000), []
+        write = writer.target.write
+
+        async def slow_write(*arguments):
+            await site.sleep(SECOND_US)
+            return await write(*arguments)
+
+        writer.target.write = slow_write
+        site.source.spawn(writer.follow(1, cycles.append))
+        while not cycles:
+            await site.sleep(SECOND_US)
+        key = site.keys(layout.POINTS)[1]
+        assert layout.decode_point(key, site.bucket.objects[key]).faults == []
+
+    monkeypatch.setattr(copier, "READ_PARTITIONS", 1)
+    tell(story)
+
+
+MUTANTS = [
+    (Copier.follow, "max(interval_s, COPY_S)", "inf", (small_beside_large, "mirror")),
+    (Copier._postpone, "is_served and", "", (small_behind_many_large,)),
+    (Copier._advance_time, "task.reading.offset < span.end", "False", (groups_beside_large,)),
+    (Copier._cycle, "self.positions, lacking", "self.positions, []", (incomplete_point,)),
+    (Copier._tasks, "begun.skips", "0", (overtaken_in_each_cycle,)),
+    (plan._planned, "faults.append(fault)", "pass", (incomplete_point,)),
+    (BackupWriter._may_finish, ">= saved[p].offset", ">= 0", (full_backup,)),
+    (
+        points.first_ends_of,
+        "< span.end",
+        "<= span.end",
+        (overtaken_between_cycles, "backup", False),
+    ),
+]
+
+
+@pytest.mark.guard
+@pytest.mark.parametrize(
+    "function, right, wrong, story", MUTANTS, ids=[each[1] for each in MUTANTS]
+)
+def test_mutant_is_caught(function, right, wrong, story, monkeypatch):
+    mutate(monkeypatch, function, right, wrong)
+    with pytest.raises(AssertionError):
+        tell(*story)
