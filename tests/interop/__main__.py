@@ -10,6 +10,7 @@ import os
 import re
 import sys
 import tempfile
+import traceback
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import ExitStack
 from functools import partial
@@ -46,7 +47,7 @@ from tests.interop.old_clients import rows as old_rows
 from tests.interop.old_clients.clients import CURRENT, OLD, Client
 from tests.interop.programs import PROGRAMS, survival
 from tests.interop.programs.program import Program
-from tests.interop.results import FAILED, PASSED, SKIPPED, Result
+from tests.interop.results import ERRORS, FAILED, PASSED, SKIPPED, Result, contained, result_of
 from tests.interop.tools import BOOTSTRAP, CALLS, Call
 from tests.live.cluster import running
 
@@ -67,6 +68,8 @@ def is_installed(what: str, install: Callable[[], None]) -> bool:
     except jars.MissingTool as missing:
         print(f"not run: {what}: {missing}")
         return False
+    except ERRORS:
+        traceback.print_exc()  # Its rows are still tried, so that they fail and are not left out.
     return True
 
 
@@ -98,7 +101,7 @@ def call_tools(
     """Each call of Kafka's tools, and what became of it on each cluster."""
     for call in CALLS:
         if only in call.name:
-            yield call.name, [carry_out(call, each, directory) for each in clusters]
+            yield call.name, [result_of(carry_out, call, each, directory) for each in clusters]
 
 
 def run_tests(only: str, clusters: list[str]) -> Iterator[tuple[str, list[Result]]]:
@@ -198,12 +201,16 @@ def main() -> int:
     given = parser.parse_args()
     schemas = [r for r in registry.ROWS if given.only in r.name and is_installed(r.name, r.install)]
     if given.only.startswith(registry.PREFIX):  # these need neither Java nor a shared cluster
-        return show_selection(table([Quorate], registry.run(schemas)), given.verbose)
+        return show_selection(
+            table([Quorate], contained(registry.PREFIX, registry.run(schemas))), given.verbose
+        )
     for part in (tiered, image, monitoring, chart):
         if given.only.startswith(part.PREFIX.rstrip(":/ ")):
             if not is_installed(part.PREFIX.rstrip(": "), part.install):
                 return 1
-            return show_selection(table([Quorate], part.run()), given.verbose)
+            return show_selection(
+                table([Quorate], contained(part.PREFIX, part.run())), given.verbose
+            )
     if not given.only:
         print(f"not run: {chart.PREFIX}{chart.OPTIONAL}")
     return compare(given, schemas)
@@ -229,30 +236,34 @@ def compare(given: argparse.Namespace, schemas: list[registry.Row]) -> int:
     versions = installed_pythons(given.only)
     systems = (Quorate, KafkaSystem) if java and not given.only else (Quorate,)
     stores = etcd_servers.SYSTEMS[: 1 if given.only else None]
-    rows = chain(
-        table(systems, call_and_test(given.only, java, go)),
-        run_programs(programs, systems),
-        *[each.run() for each in moves],
-        administration.run(RULES) if java and given.only in administration.NAME else (),
-        tables.run() if java and given.only in tables.NAME else (),
-        old_rows.run(given.only, clients, systems),
-        broker_batches.run(given.only, clients),
-        registry.run(schemas),
-        tiered.run() if tiers else (),
-        monitoring.run() if watches else (),
-        installation.run(installs),
-        image.run() if builds else (),
-        pythons.run(versions),
-        table(stores, etcd_parts.run(for_etcd, stores)),
-        apiserver.run() if kube else (),
-    )
+    parts = {
+        "tools and franz-go": table(systems, call_and_test(given.only, java, go)),
+        "programs": run_programs(programs, systems),
+        **{each.NAME: each.run() for each in moves},
+        administration.NAME: administration.run(RULES)
+        if java and given.only in administration.NAME
+        else (),
+        tables.NAME: tables.run() if java and given.only in tables.NAME else (),
+        "old clients": old_rows.run(given.only, clients, systems),
+        "codecs": broker_batches.run(given.only, clients),
+        registry.PREFIX: registry.run(schemas),
+        tiered.PREFIX: tiered.run() if tiers else (),
+        monitoring.PREFIX: monitoring.run() if watches else (),
+        "install": installation.run(installs),
+        image.PREFIX: image.run() if builds else (),
+        "Pythons": pythons.run(versions),
+        "etcd": table(stores, etcd_parts.run(for_etcd, stores)),
+        apiserver.NAME: apiserver.run() if kube else (),
+    }
+    rows = chain.from_iterable(map(contained, parts, parts.values()))
     if given.only:
         return show_selection(rows, given.verbose)
-    passed = []
+    passed, has_broken_off = [], False
     for called, results in rows:
         show(called, results, given.verbose)
         if results[0].state == PASSED:
             passed.append(called)
+        has_broken_off |= called in parts and results[0].state == FAILED
     not_run = {each.name for each in PROGRAMS if each not in programs}
     not_run.update(installation.ROWS.keys() - installs, pythons.VERSIONS.keys() - versions)
     not_run.update(each.name for each in registry.ROWS if each not in schemas)
@@ -272,7 +283,7 @@ def compare(given: argparse.Namespace, schemas: list[registry.Row]) -> int:
     complaints = verdict(passed, before)
     print("\n".join(complaints) or "as before")
     differs = java and comparison.main([])
-    return int(differs or any(line.startswith("does not") for line in complaints))
+    return int(differs or has_broken_off or any(line.startswith("does not") for line in complaints))
 
 
 if __name__ == "__main__":

@@ -12,7 +12,7 @@ from collections.abc import Iterable
 from pathlib import Path
 
 from jepsen.systems import kafka_jars as jars
-from tests.interop.results import FAILED, PASSED, SKIPPED, Result
+from tests.interop.results import ERRORS, FAILED, PASSED, SKIPPED, Result, failed
 
 MODULE = Path(__file__).parent
 PROGRAM = Path(__file__).parents[2] / "build" / "franz-go" / "kgo.test"
@@ -84,7 +84,10 @@ def install() -> None:
 def run(tests: str, bootstrap: str) -> dict[str, Result]:
     """Run one of TESTS; results of its subtests too."""
     for _ in range(ATTEMPTS.get(tests, 1)):
-        results = _run_once(tests, bootstrap)
+        try:
+            results = _run_once(tests, bootstrap)
+        except ERRORS:
+            results = {tests: failed()}
         if all(each.state != FAILED for each in results.values()):
             break
     return results

@@ -4,13 +4,12 @@ from __future__ import annotations
 
 import json
 import secrets
-import subprocess
 import sys
 import traceback
 
 from tests.containers import podman as engine
 from tests.containers.engine import PACKAGING, PATIENCE_S
-from tests.interop.results import FAILED, PASSED, Result
+from tests.interop.results import ERRORS, FAILED, PASSED, Result
 from tests.live.waiting import wait_for
 
 PREFIX = "image: "
@@ -151,6 +150,6 @@ def run():
             else:
                 try:
                     step(three)
-                except (AssertionError, subprocess.SubprocessError):
+                except ERRORS:
                     result = Result(FAILED, three.logs() + traceback.format_exc())
             yield name, [result]

@@ -24,7 +24,7 @@ from hatchling.builders.wheel import WheelBuilder
 from jepsen.systems.kafka_jars import MissingTool
 from tests.archives import extract
 from tests.installation import project
-from tests.interop.results import FAILED, PASSED, Result
+from tests.interop.results import ERRORS, PASSED, Result, failed
 from tests.live.cluster import ROOT
 
 PATIENCE_S = 600
@@ -183,7 +183,7 @@ def run(names: list[str]) -> Iterator[tuple[str, list[Result]]]:
                 {"pip": with_pip, "pipx": with_pipx, "uv": with_uv}[tool](
                     user, user.sources[source]
                 )
-            except (AssertionError, subprocess.TimeoutExpired) as error:
-                yield name, [Result(FAILED, str(error))]
+            except ERRORS:
+                yield name, [failed()]
             else:
                 yield name, [Result(PASSED, "")]

@@ -23,7 +23,7 @@ from jepsen.systems.store import StoreAsEtcd
 from raftlog import free_ports
 from tests.interop.etcd import servers
 from tests.interop.kubernetes import process
-from tests.interop.results import FAILED, PASSED, Result
+from tests.interop.results import ERRORS, PASSED, Result, failed
 from tests.live.cluster import Cluster, running
 from tests.live.conftest import command
 from tests.live.waiting import wait_for
@@ -212,7 +212,7 @@ def run() -> Iterator[tuple[str, list[Result]]]:
         for title, step in STEPS.items():
             try:
                 step(watched)
-            except (AssertionError, OSError) as error:
-                yield f"{PREFIX} {title}", [Result(FAILED, str(error))]
+            except ERRORS:
+                yield f"{PREFIX} {title}", [failed()]
             else:
                 yield f"{PREFIX} {title}", [Result(PASSED, "")]

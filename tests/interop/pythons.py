@@ -7,7 +7,7 @@ import tempfile
 from pathlib import Path
 
 from tests.interop import conda
-from tests.interop.results import FAILED, PASSED, Result
+from tests.interop.results import FAILED, PASSED, Result, result_of
 from tests.platforms import job
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -23,11 +23,11 @@ def interpreter(name):
 def run(names):
     for name in names:
         with tempfile.TemporaryDirectory(prefix="quorate-python-") as directory:
-            yield name, [_attempt(interpreter(name), Path(directory))]
+            yield name, [result_of(_attempt, name, Path(directory))]
 
 
-def _attempt(base, directory):
-    python = directory / "env/bin/python"
+def _attempt(name, directory):
+    base, python = interpreter(name), directory / "env/bin/python"
     for command in (
         [base, "-I", ROOT / "tests/platforms/openssl_pointer.py"],
         [base, "-m", "venv", directory / "env"],

@@ -24,7 +24,7 @@ from jepsen.systems.kafka import KafkaSystem
 from metadata.settings.loading import environment_name
 from raftlog import free_ports, launcher
 from tests.interop import azurite, conda
-from tests.interop.results import FAILED, PASSED, Result
+from tests.interop.results import FAILED, PASSED, Result, contained
 from tests.interop.tools import CONFIGS, CONSUMER, TOPICS
 from tests.live.cluster import running
 from tests.live.conftest import command
@@ -110,8 +110,9 @@ def run() -> Iterator[tuple[str, list[Result]]]:
         tempfile.TemporaryDirectory(prefix="quorate-interop-") as name,
     ):
         with seaweed(Path(name)) as endpoint:
-            yield from _judged(_steps(Path(name), endpoint), SECRET_KEY)
-            yield from _judged(_steps_of_a_backup(Path(name), endpoint), SECRET_KEY)
+            yield from contained(f"{PREFIX} S3", _judged(_steps(Path(name), endpoint), SECRET_KEY))
+            backup = _judged(_steps_of_a_backup(Path(name), endpoint), SECRET_KEY)
+            yield from contained(f"{PREFIX} backup", backup)
         with azurite.serving(Path(name), BUCKET) as endpoint:
             yield from _judged(_steps_in_azure(Path(name), endpoint), azurite.KEY)
 

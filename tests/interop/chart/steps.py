@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import subprocess
 import sys
 import time
 import traceback
@@ -18,7 +17,7 @@ from tests.containers.engine import CHECKOUT
 from tests.interop.chart import images, node
 from tests.interop.chart.load import BOOTSTRAP, PARTITIONS, TOPIC, SteadyLoad
 from tests.interop.chart.node import attempt, run, until, until_success
-from tests.interop.results import FAILED, PASSED, Result
+from tests.interop.results import ERRORS, FAILED, PASSED, Result
 from tests.live.clients.confluent_client import silent
 from tests.releases import RELEASES
 
@@ -153,7 +152,7 @@ def main(directory: Path) -> None:
         for step in STEPS.values():
             try:
                 result = Result(PASSED, step(operator))
-            except (AssertionError, subprocess.SubprocessError):
+            except ERRORS:
                 print_logs(directory)
                 result = Result(FAILED, traceback.format_exc())
             print(json.dumps(result), flush=True)

@@ -23,7 +23,7 @@ from metadata.store.tls import MEMBER_URI
 from raftlog import free_ports, launcher
 from tests.interop import kubernetes
 from tests.interop.kubernetes import ApiServer
-from tests.interop.results import FAILED, PASSED, Result
+from tests.interop.results import ERRORS, FAILED, PASSED, Result
 from tests.live.waiting import wait_for
 from tests.metadata.security.certificates import Certificates
 
@@ -185,7 +185,7 @@ def run() -> Iterator[tuple[str, list[Result]]]:
                 if stage:
                     yield stage, [Result(PASSED, "")]
                 stage = f"{NAME}: {following}"
-        except (AssertionError, OSError, http.client.HTTPException) as error:
+        except ERRORS as error:
             logs = [path.read_text()[-300:] for path in sorted(Path(name).glob("*.log"))]
             yield stage, [Result(FAILED, "\n".join([*logs, repr(error)[-1000:]]))]
         else:

@@ -14,7 +14,7 @@ from typing import Final
 
 from jepsen.systems.kafka_jars import MissingTool
 from tests.interop.etcd.servers import Servers, tools
-from tests.interop.results import FAILED, PASSED, Result
+from tests.interop.results import ERRORS, FAILED, PASSED, Result, failed
 
 TRANSCRIPT = Path(__file__).with_suffix(".txt")
 PROMPT = "$ "
@@ -53,7 +53,11 @@ def run(servers: Servers) -> dict[str, Result]:
     """Whether each call prints what it should."""
     results = {}
     for command, expected in read(TRANSCRIPT.read_text()).items():
-        got = call(command, servers)
+        try:
+            got = call(command, servers)
+        except ERRORS:
+            results[command] = failed()
+            continue
         difference = "\n".join(
             unified_diff(expected.split("\n"), got.split("\n"), "expected", "got", lineterm="")
         )

@@ -13,10 +13,9 @@ from threading import Event, Thread
 
 import psycopg2  # type: ignore[import-untyped]
 
-from jepsen.clients.client import Unsuitable
 from tests.interop.etcd.patroni import TTL_S, Patroni, secure
 from tests.interop.etcd.servers import Servers
-from tests.interop.results import FAILED, PASSED, Result
+from tests.interop.results import ERRORS, FAILED, PASSED, Result
 from tests.live.waiting import wait_for
 
 PATIENCE_S = 120.0
@@ -178,7 +177,7 @@ def run(servers: Servers) -> dict[str, Result]:
                 take(scenario)
                 wait_for(partial(writer.goes_on, time.monotonic()), PATIENCE_S, "a new row")
                 writer.check()
-            except (AssertionError, KeyError, Unsuitable, psycopg2.Error) as error:
+            except ERRORS as error:
                 results[step] = Result(FAILED, f"{logs(cluster)}\n{error!r}")
                 break
             results[step] = Result(PASSED, "")

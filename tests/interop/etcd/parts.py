@@ -10,7 +10,7 @@ from typing import NamedTuple
 from jepsen.clients.client import Unsuitable
 from tests.interop.etcd import environment, etcdctl, failover, patroni, suites
 from tests.interop.etcd.servers import Servers, running
-from tests.interop.results import FAILED, Result
+from tests.interop.results import ERRORS, FAILED, Result, failed
 
 
 class Part(NamedTuple):
@@ -50,3 +50,5 @@ def attempt(part: Part, system: type[Servers]) -> dict[str, Result]:
             return part.run(servers)
     except Unsuitable as error:
         return {"start": Result(FAILED, str(error))}
+    except ERRORS:
+        return {"run": failed()}

@@ -2,18 +2,15 @@
 
 from __future__ import annotations
 
-import subprocess
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack
 from functools import partial
-
-from confluent_kafka import KafkaException
 
 from jepsen.systems.brokers import BrokerSystem
 from tests.interop.old_clients.checks import CHECKS
 from tests.interop.old_clients.clients import OLD, Client
 from tests.interop.old_clients.cluster import running
-from tests.interop.results import FAILED, PASSED, Result
+from tests.interop.results import ERRORS, PASSED, Result, failed
 
 
 def names(client: Client) -> dict[str, str]:
@@ -26,8 +23,8 @@ def names(client: Client) -> dict[str, str]:
 def attempt(check: Callable[[], None]) -> Result:
     try:
         check()
-    except (AssertionError, KafkaException, TimeoutError, subprocess.TimeoutExpired) as error:
-        return Result(FAILED, str(error))
+    except ERRORS:
+        return failed()
     return Result(PASSED, "")
 
 

@@ -18,11 +18,10 @@ from confluent_kafka.admin import (
     ResourceType,
 )
 
-from jepsen.clients.client import Unsuitable
 from jepsen.clients.kafka import silent
 from jepsen.systems.brokers import BrokerSystem
 from tests.interop.programs.program import Program
-from tests.interop.results import FAILED, PASSED, Result
+from tests.interop.results import ERRORS, PASSED, Result, failed
 from tests.live.waiting import wait_for
 
 CAUGHT_UP_S = 120.0
@@ -38,10 +37,10 @@ def attempt(kind: type[Program], system: type[BrokerSystem]) -> Result:
         directory = Path(name)
         try:
             run(kind, system, directory)
-        except (AssertionError, KafkaException, Unsuitable) as error:
+        except ERRORS:
             log = directory / "1.log"
             told = log.read_text(errors="replace")[-LOGGED:] if log.exists() else ""
-            return Result(FAILED, f"{told}\n{error}")
+            return failed(told)
         return Result(PASSED, "")
 
 

@@ -15,7 +15,7 @@ from typing import NamedTuple
 
 from jepsen.systems.kafka_jars import MissingTool
 from partitions.testbroker import kafka_broker
-from tests.interop.results import FAILED, PASSED, Result
+from tests.interop.results import FAILED, PASSED, Result, result_of
 
 HERE = Path(__file__).parent
 BUILD = HERE.parents[2] / "build" / "registry-clients"
@@ -69,9 +69,11 @@ def run(rows: Sequence[Row]) -> Iterator[tuple[str, list[Result]]]:
         return
     with kafka_broker() as kafka:
         for row in rows:
-            with kafka.own_schema_registry():
-                command = [*map(str, row.command), kafka.bootstrap, kafka.schema_registry]
-                done = subprocess.run(
-                    command, capture_output=True, text=True, timeout=LIMIT_S, check=False
-                )
-            yield row.name, [Result(FAILED if done.returncode else PASSED, done.stderr)]
+            yield row.name, [result_of(_attempt, row, kafka)]
+
+
+def _attempt(row: Row, kafka) -> Result:
+    with kafka.own_schema_registry():
+        command = [*map(str, row.command), kafka.bootstrap, kafka.schema_registry]
+        done = subprocess.run(command, capture_output=True, text=True, timeout=LIMIT_S, check=False)
+    return Result(FAILED if done.returncode else PASSED, done.stderr)
