@@ -287,7 +287,12 @@ class Clone(Mistake):
             broker.is_copy = True
         else:
             return
-        try_start(clone)  # it refuses if it was copied while a volume was not mounted
+        try:
+            clone.start()
+        except Exception as error:
+            if self.variant == "twin" or type(error) is not broker.mount_error:
+                raise
+            clone.kill()  # it was copied while a volume was not mounted
         mesh = clone.mesh
         met = await until(cluster, lambda: mesh.refused or mesh.connected(), self._lasts_us)
         self._evidence = Evidence(met, f"the clone has {'' if met else 'not '}reached a broker")

@@ -120,6 +120,8 @@ class SimBroker:
         self.address = node
         """On the virtual network: the node id, except for a duplicate that `clone` has made."""
         self.clones: list[SimBroker] = []
+        self.mount_error: type[Exception] | None = None
+        """While a fault hides a volume: the error with which a start on this disk may refuse."""
         self.kept_down = False
         """While this is True, a fault or an operator is working on the broker's machine, and nobody
         else may start it."""

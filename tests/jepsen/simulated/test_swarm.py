@@ -35,6 +35,7 @@ from metadata.settings.effective import TopicConfig
 from metadata.settings.topics import IMPORT_SOURCE
 from partitions.records import Record, build_batch
 from partitions.testing import SimCluster, Violation
+from partitions.testing.broker import SimBroker
 
 NOT_DRAWN = {
     "brokers set it": "compaction.requested.ms delay.target.id errors.deadletterqueue.group.enable",
@@ -192,6 +193,25 @@ def test_a_clone_of_a_broker_without_its_mount_may_refuse_to_start():
     for seed in range(3):
         verdict = simulate(plan_of(seed, given)).verdict
         assert verdict.valid, verdict.anomalies
+
+
+@pytest.mark.sim
+@pytest.mark.guard
+@pytest.mark.parametrize(
+    ("other", "error"), [("pause 3", NotADirectoryError), ("late-mount 4", PermissionError)]
+)
+def test_a_clone_may_not_fail_with_an_error_that_was_not_injected(other, error, monkeypatch):
+    start = SimBroker.start
+
+    def fail_in_clones(broker):
+        if broker.address != broker.node:
+            raise error
+        start(broker)
+
+    monkeypatch.setattr(SimBroker, "start", fail_in_clones)
+    steps = ScheduledFault(2, other, 2), ScheduledFault(2.5, "clone:copy 4", 1)
+    given = Draw(activities=("operators",), brokers=4, steps=steps)
+    assert error.__name__ in simulate(plan_of(0, given)).verdict.anomalies
 
 
 @pytest.mark.sim
