@@ -21,6 +21,7 @@ from partitions.testing.copies import (
 )
 from partitions.testing.logs import quiet_logs
 from raftlog.boundary import watching
+from raftlog.testing.livelock import requiring_progress
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,7 +54,8 @@ def simulate(plan: SimulationPlan) -> RunOutcome:
     inside, found = Verdict(valid=True), ""
     with quiet_logs(), watching():  # also an exception that could be contained ends the run
         try:
-            run.run()
+            with requiring_progress(run.cluster.reactor, plan.seed):
+                run.run()
         except Exception as error:  # every exception in a simulation is an anomaly
             found, said = traceback.format_exc(), _when(error, run.context.history)
             inside = Verdict(valid=False, anomalies={anomaly_of(error): [said]})

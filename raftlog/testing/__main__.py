@@ -13,6 +13,7 @@ import sys
 from pathlib import Path
 
 from raftlog.errors import Misconfigured
+from raftlog.testing.livelock import Livelock
 from raftlog.testing.shrinking.player import play
 from raftlog.testing.shrinking.schedule import parse
 from raftlog.testing.shrinking.shrink import shrink
@@ -122,7 +123,7 @@ def _run_one(options: SimOptions, given: argparse.Namespace) -> int:
 def _shrink(options: SimOptions, failed: FailedSeed, given: argparse.Namespace) -> None:
     """Reduce a failed simulation to a minimal reproduction, print that, and write it to the file
     that --save names, if any."""
-    if given.no_shrink:
+    if given.no_shrink or failed.invariant == Livelock.__name__:  # each try would take minutes
         return
     print(f"shrinking seed {failed.seed} ...", file=sys.stderr, flush=True)
     shrunk = shrink(options, failed)

@@ -196,12 +196,14 @@ def _explain(outcome: RunOutcome, *, shrink_it: bool) -> None:
     """
     from jepsen.reports.anomalies import told
     from jepsen.simulated.shrinking import describe_faults, shrink
+    from raftlog.testing.livelock import Livelock
 
     for line in told(outcome.verdict.anomalies, examples_max=1):
         note(f"  {line}")
     if outcome.verdict.valid is None:
         note(f"  unknown: {'; '.join(outcome.verdict.doubts())}")
     note(f"  again: {outcome.plan.command()}")
+    shrink_it &= Livelock.__name__ not in outcome.verdict.anomalies  # each try would take minutes
     if shrink_it and outcome.verdict.anomalies and outcome.plan.only is None:
         shorter = shrink(outcome)
         faults = describe_faults(shorter)

@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from random import Random
 
 from raftlog.testing.invariants.history import Violation
+from raftlog.testing.livelock import requiring_progress
 from raftlog.testing.network import VirtualNetwork
 from raftlog.testing.reactor import VirtualReactor
 from raftlog.testing.simulation.connections import SimConnections
@@ -103,10 +104,11 @@ class RaftSimulation(RaftWorld):
 
     def _run(self) -> SeedResult:
         groups = list(self.groups.values())
-        self.reactor.run_until(self.options.fault_phase_us)
-        self.nemesis.finish()
-        self.note(-1, "healed")
-        self._converge(groups)
+        with requiring_progress(self.reactor, self.options.seed):
+            self.reactor.run_until(self.options.fault_phase_us)
+            self.nemesis.finish()
+            self.note(-1, "healed")
+            self._converge(groups)
         for group in groups:
             group.judge()
         for node in self.nodes.values():
