@@ -27,7 +27,7 @@ def cells(name, figure, **rounds):
 def test_a_rate_has_to_reach_its_goal_and_a_time_has_to_stay_below_it():
     rates = {"compiled": [1, 180, 999], "plain": [105], "Kafka": [100], "floor": [360]}
     assert cells("produce-100", "per_second", **rates) == [
-        *("Kafka: 100/s", "180/s", "1.80 x", "105/s", "1.05 x"),
+        *("Kafka: 100/s", "180/s", "1.80 x (0.01 to 9.99)", "105/s", "1.05 x"),
         *("at least 1.1 x", "yes, **no**", "360/s", "2.00 x, 3.43 x", "", ""),
     ]
     times = {"compiled": [800], "plain": [1000], "Kafka": [2000], "floor": [400]}

@@ -76,13 +76,22 @@ def _times(ratio: float | None) -> str:
     return UNKNOWN if ratio is None else f"{ratio:.2f} x"
 
 
-def _cells(line: Line, peer: str, found: dict[str, float | None]) -> Iterator[str]:
+def _range(figure: str, *sides: Side) -> str:
+    """The lowest and the highest ratio of a trial of the first side to one of the second."""
+    ours, theirs = ([each[figure] for each in side.rounds if figure in each] for side in sides)
+    ratios = [one / other for one in ours for other in theirs if other]
+    return f" ({min(ratios):.2f} to {max(ratios):.2f})" if len(ratios) > 1 else ""
+
+
+def _cells(line: Line, peer: str, sides: dict[str, Side]) -> Iterator[str]:
+    found = {name: side.medians().get(line.figure) for name, side in sides.items()}
     figure, floor, theirs = line.figure, found.get(FLOOR), found.get(peer)
     yield line.title
     yield f"{peer}: {shown(figure, theirs)}"
     for name in BUILDS:
         yield shown(figure, found.get(name))
-        yield _times(_ratio(found.get(name), theirs))
+        ratio = _ratio(found.get(name), theirs)
+        yield _times(ratio) + (_range(figure, sides[name], sides[peer]) if ratio else "")
     ours = [found.get(name) for name in BUILDS]
     if line.goal is None:
         yield from ("", "")
@@ -116,11 +125,8 @@ def _line(cells: Sequence[str]) -> str:
 
 def lines(name: str, sides: dict[str, Side]) -> list[str]:
     """Those of one row."""
-    row, found = ROWS[name], {side: each.medians() for side, each in sides.items()}
-    return [
-        _line(list(_cells(line, row.peer, {side: found[side].get(line.figure) for side in found})))
-        for line in row.lines
-    ]
+    row = ROWS[name]
+    return [_line(list(_cells(line, row.peer, sides))) for line in row.lines]
 
 
 def _notes(results: Results) -> Iterator[str]:
