@@ -5,11 +5,13 @@ PYTHON ?= python3
 VENV   ?= .venv
 BIN    := $(VENV)/bin
 COMPILE = $(BIN)/python packaging/compiler/build.py --install-mypy
+# The tested versions. With `CONSTRAINTS=`, pip takes the newest that pyproject.toml allows.
+CONSTRAINTS ?= constraints.txt
 # An editable installation compiles nothing. Without the variable, pip would fetch the compiler for it.
-INSTALL = QUORATE_COMPILED=0 $(BIN)/python -m pip install --quiet --disable-pip-version-check --editable
+INSTALL = QUORATE_COMPILED=0 PIP_CONSTRAINT=$(CONSTRAINTS) PIP_BUILD_CONSTRAINT=$(CONSTRAINTS) $(BIN)/python -m pip install --quiet --disable-pip-version-check --editable
 SWARM   = -m cli.main jepsen simulate --scenario swarm --time-limit $(or $(MINUTES),10)m $(if $(SEED),--seed $(SEED))
 
-.PHONY: quorum compiled compiled-test test guards verify fix unit sim mutants brokers-sim swarm live soak fuzz rolling matrix groups-soak interop jepsen bench endurance clean
+.PHONY: quorum compiled compiled-test quick test guards verify fix generate constraints unit sim mutants brokers-sim swarm live soak fuzz rolling matrix groups-soak interop jepsen bench endurance clean
 .DELETE_ON_ERROR:
 
 quorum: $(VENV)/.installed$(if $(findstring --registry,$(ARGS)),-registry) ## install what is missing, run a cluster on loopback, and compile meanwhile for the next start; ARGS=options of `quorate dev`
@@ -20,8 +22,11 @@ compiled: $(VENV)/.installed        ## compile the hot path, unless that is done
 
 compiled-test: $(VENV)/.installed-dev ## more of the compiled build than `make guards` has time for: all live tests of `make test`, and hostile frames
 	@$(BIN)/python .ci/checks.py --level guards compile traces store garbage
-	@$(BIN)/python .ci/checks.py live live2 live3 live4
+	@$(BIN)/python .ci/checks.py live
 	@QUORATE_COMPILED=1 $(BIN)/python -m tests.live.fuzz $(if $(FRAMES),--frames $(FRAMES))
+
+quick: $(VENV)/.installed-dev       ## ruff, mypy and the unit tests of the uncommitted changes; SINCE=a commit or branch to compare with
+	@$(BIN)/python .ci/quick.py $(SINCE)
 
 test: $(VENV)/.installed-dev        ## static checks, and the test of every rule; the summary says whether any was left out
 	@$(BIN)/python .ci/checks.py
@@ -36,8 +41,20 @@ fix: $(VENV)/.installed-dev         ## reformat and repair what can be repaired
 	$(BIN)/ruff check --fix .
 	$(BIN)/ruff format .
 
+generate: $(VENV)/.installed-dev    ## write Kafka's schemas, the stubs, the reference pages and the chart's files
+	@$(BIN)/python -m docs.generators
+
+# hatchling needs `editables` for an editable installation.
+constraints:                        ## renew constraints.txt with the newest versions that pyproject.toml allows; needs Python 3.11 and krb5-config
+	$(PYTHON) -m venv --clear build/newest
+	QUORATE_COMPILED=0 build/newest/bin/python -m pip install --quiet --disable-pip-version-check --no-compile --editable '.[dev,kerberos]' editables
+	echo '# The versions that make installs. `make constraints` renews them.' > build/newest/pins
+	build/newest/bin/python -m pip freeze --exclude-editable >> build/newest/pins
+	mv build/newest/pins constraints.txt
+	rm -rf build/newest
+
 unit: $(VENV)/.installed-dev
-	@$(BIN)/python .ci/checks.py unit unit2
+	@$(BIN)/python .ci/checks.py unit
 
 sim: $(VENV)/.installed-dev         ## SEEDS=how many, SECONDS=simulated length, SEED=one, TRACE=1 every event of it, SAVE=file for what a failure shrinks to, REPLAY=such a file, STATE=file of a long run
 	@$(BIN)/python -m raftlog.testing \
@@ -61,7 +78,7 @@ else
 endif
 
 live: $(VENV)/.installed-dev        ## real processes, real clients
-	@$(BIN)/python .ci/checks.py live live2 live3 live4
+	@$(BIN)/python .ci/checks.py live
 
 soak: $(VENV)/.installed-dev        ## the tests that CI has no time for: all of the manual's commands, live clusters under load and faults, more seeds
 	@$(BIN)/python .ci/checks.py --level soak
@@ -109,23 +126,23 @@ clean:                              ## remove what the tools left behind, .venv 
 	rm -rf $(VENV) build dist .mypy_cache .ruff_cache .pytest_cache .hypothesis .import_linter_cache
 	find . -name __pycache__ -type d -prune -exec rm -rf {} +
 
-# Stamps: a second run installs nothing unless pyproject.toml changed.
+# Stamps: a second run installs nothing unless pyproject.toml or the constraints changed.
 $(BIN)/python:
 	@command -v $(PYTHON) >/dev/null || { echo "quorate needs Python 3.11 or newer: there is no '$(PYTHON)' (make PYTHON=/path/to/python3.11)"; exit 1; }
 	@$(PYTHON) -c 'import sys; sys.version_info >= (3, 11) or sys.exit("quorate needs Python 3.11 or newer: $(PYTHON) is " + sys.version.split()[0] + " (make PYTHON=/path/to/python3.11)")'
 	@$(PYTHON) -m venv $(VENV) || { echo "could not make $(VENV): is the venv module installed (Debian: python3-venv)?"; exit 1; }
 
-$(VENV)/.installed: pyproject.toml | $(BIN)/python
+$(VENV)/.installed: pyproject.toml $(CONSTRAINTS) | $(BIN)/python
 	@echo "installing quorate and what it needs into $(VENV) (the first time only)"
 	@$(INSTALL) '.[console]'
 	@touch $@
 
-$(VENV)/.installed-registry: pyproject.toml | $(BIN)/python
+$(VENV)/.installed-registry: pyproject.toml $(CONSTRAINTS) | $(BIN)/python
 	@echo "installing quorate and what its schema registry needs into $(VENV) (the first time only)"
 	@$(INSTALL) '.[console,registry]'
 	@touch $@ $(VENV)/.installed
 
-$(VENV)/.installed-dev: pyproject.toml | $(BIN)/python
+$(VENV)/.installed-dev: pyproject.toml $(CONSTRAINTS) | $(BIN)/python
 	@echo "installing quorate and the tools of its checks into $(VENV) (the first time only)"
 	@$(INSTALL) '.[dev]'
 	@touch $@ $(VENV)/.installed $(VENV)/.installed-registry

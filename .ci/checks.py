@@ -1,19 +1,24 @@
 """Run the checks of one level, and say at the end what passed and what was left out.
 
 Usage: checks.py [--level test|guards|soak] [step ...]; without steps, all of the level.
+A name such as `unit` includes `unit2` and the other processes that share its tests.
 The exit code is 1 when any step failed. A run is called partial when a step was not asked for, or
 when tests were skipped.
 
-Three steps run at a time on two cores, since tests wait for a part of theirs. They are shown one
+The variable CORES overrides the number of cores. DURATIONS is the number of slowest tests that each
+step lists; 0 lists all.
+
+One more step runs at a time than there are cores, since tests also wait. They are shown one
 after the other all the same: the first as it prints, the next from its beginning when its turn has
 come. Live tests depend on how soon brokers answer, and wait more: they come last, beside nothing
-else, and one more at a time.
+else.
 """
 
 from __future__ import annotations
 
 import argparse
 import json
+import math
 import os
 import re
 import signal
@@ -30,7 +35,12 @@ from threading import Lock
 
 ROOT = Path(__file__).resolve().parent.parent
 BIN = Path(sys.executable).parent
-PYTEST = [sys.executable, "-m", "pytest", "-q", "--durations=5"]
+DURATIONS = int(os.environ.get("DURATIONS") or 5)
+PYTEST = [sys.executable, "-m", "pytest", "-q", "-m", "", f"--durations={DURATIONS}"]
+"""Without a further `-m`, a step runs all tests of its files, whatever their markers."""
+SOAK = [*PYTEST, "--timeout=7200"]
+NO_TESTS = 5
+"""pytest's exit code if it has selected none."""
 FIXED = [*PYTEST, "--randomly-seed=1"]
 """Always the same order within a module, so that a failure can be repeated. `make soak` draws."""
 BUILD = [sys.executable, "packaging/compiler/build.py"]
@@ -46,7 +56,24 @@ def sharing(name: str, processes: int, command: list[str]) -> Steps:
     return {f"{name}{number if number > 1 else ''}": command for number in range(1, processes + 1)}
 
 
+def usable_cores() -> int:
+    """Those that this process may run on, within a container's quota, and with 1 GiB for each."""
+    affinity = getattr(os, "sched_getaffinity", None)  # A Mac has none.
+    limits = [len(affinity(0)) if affinity else os.cpu_count() or 1]
+    limits.append(os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE") >> 30)
+    for names in (["cpu.max"], ["cpu/cpu.cfs_quota_us", "cpu/cpu.cfs_period_us"]):
+        with suppress(OSError, ValueError):  # No quota is "max", or -1.
+            text = " ".join(Path("/sys/fs/cgroup", name).read_text() for name in names)
+            quota, period = map(int, text.split())
+            limits.append(math.ceil(quota / period))
+    return min(each for each in limits if each > 0)
+
+
+CORES = max(1, int(os.environ.get("CORES") or usable_cores()))
+LIVE = 2 + max(min(CORES, 2), CORES // 2)
+"""Processes for live tests. They mostly wait, but each one starts several brokers."""
 QUICK = "not guard and not soak"
+UNIT = f"not sim and not live and {QUICK}"
 LEVELS: dict[str, Steps] = {
     "test": {
         "format": [str(BIN / "ruff"), "format", "--check", "."],
@@ -54,9 +81,9 @@ LEVELS: dict[str, Steps] = {
         "types": [sys.executable, "-m", "mypy"],
         "mypyc": [*BUILD, "--check"],
         "imports": [str(BIN / "lint-imports"), "--no-logo"],
-        "sim": [*FIXED, "-m", f"sim and {QUICK}"],
-        **sharing("unit", 2, [*FIXED, "-m", f"not sim and not live and {QUICK}"]),
-        **sharing("live", 4, [*FIXED, "-m", f"live and {QUICK}"]),
+        **sharing("sim", 1 + CORES // 8, [*FIXED, "-m", f"sim and {QUICK}"]),
+        **sharing("unit", CORES, [*FIXED, "-m", UNIT]),
+        **sharing("live", LIVE, [*FIXED, "-m", f"live and {QUICK}"]),
     },
     "guards": {
         "compile": BUILD,
@@ -67,20 +94,20 @@ LEVELS: dict[str, Steps] = {
             "tests/partitions/sim/test_garbage.py",
         ],
         "lowest": [*ENVIRONMENTS, "lowest"],
-        **sharing("sim", 2, [*FIXED, "-m", "guard and not live"]),
-        **sharing("live", 4, [*FIXED, "-m", "live and guard"]),
+        **sharing("sim", CORES, [*FIXED, "-m", "guard and not live"]),
+        **sharing("live", LIVE, [*FIXED, "-m", "live and guard"]),
     },
     "soak": {
         "beside": [*ENVIRONMENTS, "quixstreams", "faststream"],
-        **sharing("sim", 3, [*PYTEST, "-m", "soak and not guard and not live"]),
-        **sharing("live", 4, [*PYTEST, "-m", "live and soak and not guard"]),
+        **sharing("sim", CORES + 1, [*SOAK, "-m", "soak and not guard and not live"]),
+        **sharing("live", LIVE, [*SOAK, "-m", "live and soak and not guard"]),
     },
 }
 """The steps of `make test`, `make guards` and `make soak`. The build server runs the first two."""
 FIRST = ("compile",)
 """The other steps need these. Brokers run the compiled build as soon as there is one."""
-LAST = ("live", "live2", "live3", "live4")
-AT_ONCE = 1 + min(2, len(os.sched_getaffinity(0)))
+LAST = tuple(sharing("live", LIVE, []))
+AT_ONCE = 1 + CORES
 
 
 @dataclass(frozen=True, slots=True)
@@ -102,8 +129,9 @@ class Interrupted(Exception):
 class Run:
     """The steps of one call."""
 
-    def __init__(self, commands: Steps, shared: str) -> None:
-        """`shared` is an empty directory."""
+    def __init__(self, commands: Steps, shared: str, may_be_empty: bool) -> None:
+        """`shared` is an empty directory. With `may_be_empty`, a step without tests passes."""
+        self._may_be_empty = may_be_empty
         self._commands = commands
         self._lock = Lock()
         # Processes that tests start would compile all modules each time.
@@ -120,7 +148,7 @@ class Run:
         outcomes = self.steps([name for name in names if name in FIRST], 1)
         if all(outcome.passed for outcome in outcomes):
             outcomes += self.steps([name for name in names if name not in FIRST + LAST], AT_ONCE)
-            outcomes += self.steps([name for name in names if name in LAST], AT_ONCE + 1)
+            outcomes += self.steps([name for name in names if name in LAST], LIVE)
         return outcomes
 
     def steps(self, names: list[str], at_once: int) -> list[Outcome]:
@@ -154,6 +182,8 @@ class Run:
             lines.put("")
         seconds = time.monotonic() - started
         note = totals.strip("= ") if command[: len(PYTEST)] == PYTEST else ""
+        if self._may_be_empty and process.returncode == NO_TESTS:
+            return Outcome(name, True, seconds, processor_s, "no test was selected")
         return Outcome(name, process.returncode == 0, seconds, processor_s, note)
 
     def _wait(self, process: subprocess.Popen[str]) -> float:
@@ -214,7 +244,7 @@ def summarize(level: str, outcomes: list[Outcome], seconds: float, counts: dict[
     return not failed
 
 
-def main(arguments: list[str]) -> int:
+def main(arguments: list[str], *, may_be_empty: bool = False) -> int:
     """Run the named steps of a level, or all."""
     parser = argparse.ArgumentParser()
     parser.add_argument("--level", choices=LEVELS, default="test")
@@ -223,6 +253,8 @@ def main(arguments: list[str]) -> int:
     commands = LEVELS[options.level]
     if unknown := [name for name in options.steps if name not in commands]:
         parser.error(f"no such step: {', '.join(unknown)}; there are: {', '.join(commands)}")
+    asked = set(options.steps or commands)
+    names = [name for name in commands if asked & {name, name.rstrip("0123456789")}]
     for ending in (signal.SIGTERM, signal.SIGHUP):
         if signal.getsignal(ending) is not signal.SIG_IGN:
             signal.signal(ending, signal.default_int_handler)
@@ -232,7 +264,7 @@ def main(arguments: list[str]) -> int:
     started = time.monotonic()
     with tempfile.TemporaryDirectory() as shared:
         try:
-            outcomes = Run(commands, shared).in_order(options.steps or list(commands))
+            outcomes = Run(commands, shared, may_be_empty).in_order(names)
         except KeyboardInterrupt:
             print("\ninterrupted")
             return 128 + signal.SIGINT

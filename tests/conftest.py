@@ -82,6 +82,13 @@ def pytest_runtest_teardown() -> Generator[None]:
         pytest.fail("\n".join(["a test may only reach servers that it has started:", *attempts]))
 
 
+def pytest_configure(config: pytest.Config) -> None:
+    """The default `-m` of pyproject.toml does not hide a test that is asked for by name."""
+    is_default = config.option.markexpr in config.getini("addopts")
+    if is_default and all("::" in each for each in config.getoption("file_or_dir") or [""]):
+        config.option.markexpr = ""
+
+
 SIGNS = {"live": r"mark\.live", "sim": r"mark\.sim"}
 """What the text of a module has if it has tests with this marker."""
 
@@ -152,23 +159,26 @@ def pytest_runtestloop(session: pytest.Session) -> bool | None:
 
 
 @contextmanager
-def one_at_a_time() -> Iterator[None]:
+def one_at_a_time(step: str) -> Iterator[None]:
     """A lock for the processes of one run. The first to collect a module compiles it, and stores
-    the result. Side by side, they would all compile the same modules."""
+    the result. Side by side, they would all compile the same modules. Once one process of a step
+    has done that, its others need not wait for each other."""
     if not SHARED:
         yield
         return
     with Path(SHARED, "collecting").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
+        if not is_ours(step, Path("/collecting")):
+            fcntl.flock(lock, fcntl.LOCK_UN)
         yield
 
 
 @pytest.hookimpl(wrapper=True)
-def pytest_collection() -> Generator[None, object, object]:
+def pytest_collection(session: pytest.Session) -> Generator[None, object, object]:
     """Thousands of tests and their modules stay: the collector of cycles need not look at them."""
     gc.disable()
     try:
-        with one_at_a_time():
+        with one_at_a_time(session.config.option.markexpr):
             return (yield)
     finally:
         gc.collect()

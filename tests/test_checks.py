@@ -5,12 +5,15 @@ from __future__ import annotations
 import runpy
 import subprocess
 import sys
-from itertools import combinations
+import tomllib
+from itertools import chain, combinations
 from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
 from _pytest.mark.expression import Expression
+from packaging.requirements import Requirement
+from packaging.utils import canonicalize_name
 
 from tests import conftest
 
@@ -156,3 +159,50 @@ def test_processes_that_share_a_step_do_each_module_once(
     asked = [("live", "a.py"), ("live", "b.py"), ("live", "a.py"), ("unit", "a.py")]
     ours = [conftest.is_ours.__wrapped__(step, Path("/tests", name)) for step, name in asked]
     assert ours == [True, True, False, True]
+
+
+@pytest.mark.parametrize(("cores", "live"), [(1, 3), (2, 4), (16, 10)])
+def test_processes_follow_the_cores(cores, live, monkeypatch) -> None:
+    monkeypatch.setenv("CORES", str(cores))
+    steps = runpy.run_path(str(SCRIPTS / "checks.py"))["LEVELS"]["test"]
+    assert [sum(x.startswith(name) for x in steps) for name in ("unit", "live")] == [cores, live]
+
+
+def test_cores_are_counted_on_a_mac(monkeypatch) -> None:
+    monkeypatch.delattr("os.sched_getaffinity", raising=False)
+    monkeypatch.setattr("os.cpu_count", lambda: 1)
+    assert runpy.run_path(str(SCRIPTS / "checks.py"))["usable_cores"]() == 1
+
+
+def test_a_step_includes_its_other_processes_and_fails_without_tests() -> None:
+    done = checks({"unit": python(""), "unit2": python("raise SystemExit(5)")}, "unit")
+    assert "FAILED: unit2, after " in done.stdout
+
+
+def test_quick_ranks_tests_by_name_folder_and_imports(tmp_path, monkeypatch) -> None:
+    related = {
+        "tests/shop/test_orders.py": "",
+        "tests/shop/test_bills.py": "from shop import (\n    bills,\n    orders,\n)",
+        "tests/shop/test_address.py": "",
+        "tests/mail/test_receipts.py": "from shop.orders import Order",
+    }
+    for name, text in (related | {"tests/mail/test_orders.py": "import shop.orders_old"}).items():
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / name).write_text(text)
+    monkeypatch.setitem(sys.modules, "checks", SimpleNamespace(ROOT=tmp_path))
+    find = runpy.run_path(str(SCRIPTS / "quick.py"))["related_tests"]
+    assert find(Path("shop/orders.py")) == [*map(Path, related)]
+    assert find(Path("tests/shop/test_bills.py")) == [Path("tests/shop/test_bills.py")]
+    assert find(Path("Makefile")) == []
+
+
+def test_constraints_pin_every_dependency_within_its_range() -> None:
+    project = tomllib.loads((SCRIPTS.parent / "pyproject.toml").read_text())["project"]
+    lines = (SCRIPTS.parent / "constraints.txt").read_text().splitlines()[1:]
+    pins = {canonicalize_name(name): pin for name, pin in (line.split("==") for line in lines)}
+    for each in map(
+        Requirement, chain(project["dependencies"], *project["optional-dependencies"].values())
+    ):
+        assert pins.get(canonicalize_name(each.name), "0") in each.specifier, (
+            f"{each}: run `make constraints`"
+        )

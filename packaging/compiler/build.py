@@ -128,6 +128,7 @@ def install_mypy(scratch: Path) -> None:
     scratch.mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory(prefix="work-", dir=scratch) as name:
         command = [sys.executable, "-m", "pip", "install", "--only-binary=:all:", "--target=mypy"]
+        command += [f"--constraint={path}" for path in ROOT.glob("constraints.txt")]
         _run([*command, f"mypy=={MYPY_RELEASE}.*"], Path(name), "pip cannot install mypy")
         if not OWN_MYPY.exists():  # another build may have been faster
             Path(name, "mypy").rename(OWN_MYPY)

@@ -80,6 +80,11 @@ def lowest_versions():
     return sorted({re.sub(",.*", "", each).replace(">=", "==") for some in lists for each in some})
 
 
+def pinned_tools():
+    lines = (ROOT / "constraints.txt").read_text().splitlines()
+    return [each for each in lines if re.match("(hypothesis|pytest(-timeout|-trio)?)==", each)]
+
+
 def git_url(folder):
     (sdist,) = SdistBuilder(str(ROOT)).build(directory=str(folder))
     with tarfile.open(sdist) as archive:
@@ -133,7 +138,7 @@ def check(name, folder, sources):
         return run(*command, QUORATE_COMPILED="0").splitlines()
 
     is_lowest = name == "lowest"
-    present = [*lowest_versions(), "hypothesis", "pytest-trio"] if is_lowest else [FRAMEWORKS[name]]
+    present = [*lowest_versions(), *pinned_tools()] if is_lowest else [FRAMEWORKS[name]]
     pip("install", "--no-compile", "pytest", *present)
     before = set(pip("freeze"))
     for source in sources:

@@ -20,7 +20,7 @@ def checkout(directory: Path) -> Path:
     for folder in ("docs/examples", "packaging", *PACKAGES):
         ignored = shutil.ignore_patterns("__pycache__")
         shutil.copytree(ROOT / folder, directory / folder, ignore=ignored)
-    for file in ("pyproject.toml", "README.md", "Makefile"):
+    for file in ("pyproject.toml", "README.md", "Makefile", "constraints.txt"):
         shutil.copy(ROOT / file, directory)
     return directory
 

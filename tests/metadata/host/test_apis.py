@@ -13,6 +13,7 @@ import trio
 import metadata
 from metadata import Closed, LeaseLost, aio, blocking
 from raftlog import free_ports
+from tests.live.waiting import wait_for
 
 PATIENCE_S = 60
 
@@ -187,8 +188,8 @@ def test_a_loss_at_the_end_of_a_block_cancels_nothing_after_it(member):
             with pytest.raises(LeaseLost):
                 async with store.lock("a", ttl=600) as held:
                     other.delete(held.key)
-                    while other.leases():  # The loop does not run meanwhile.
-                        pass
+                    # The loop does not run meanwhile.
+                    wait_for(lambda: not other.leases(), PATIENCE_S, "the end of the lease")
             await store.put("b", "")
 
     with blocking.connect(member) as other:
