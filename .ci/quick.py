@@ -64,7 +64,9 @@ def related_tests(changed: Path) -> list[Path]:
             is_importer,
         )
 
-    return sorted((path for path in modules if any(closeness(path))), key=closeness, reverse=True)
+    related = [path for path in modules if any(closeness(path))]
+    related.sort(key=lambda path: (closeness(path), modules[path].count(module.name)), reverse=True)
+    return related
 
 
 def main(since: str = "HEAD") -> int:
