@@ -16,6 +16,7 @@ from __future__ import annotations
 import asyncio
 import os
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Sequence
+from concurrent.futures import Future
 from contextlib import AbstractAsyncContextManager, asynccontextmanager, nullcontext, suppress
 from functools import wraps
 from typing import Any, Concatenate, Final, ParamSpec, TypeVar, Unpack
@@ -92,6 +93,18 @@ def _call(
     return call
 
 
+async def _shielded(work: Future[T]) -> T:
+    """Wait for work of the store's thread that goes on if the caller is cancelled.
+
+    With `asyncio.shield`, asyncio would log the work's later failure as an error.
+    """
+    done = Future[None]()
+    done.set_running_or_notify_cancel()
+    work.add_done_callback(lambda _: done.set_result(None))
+    await asyncio.wrap_future(done)
+    return work.result()
+
+
 class _Cancellation:
     """Cancels an asyncio task whose lease is lost, from the store's thread.
 
@@ -137,10 +150,10 @@ async def _inside(
     except BaseException as error:
         is_lost = withdraw() and isinstance(error, asyncio.CancelledError)
         with nullcontext() if is_lost else suppress(StoreError):
-            await asyncio.shield(asyncio.wrap_future(holding.leave()))
+            await _shielded(holding.leave())
         raise
     withdraw()
-    await asyncio.shield(asyncio.wrap_future(holding.leave()))
+    await _shielded(holding.leave())
 
 
 def _block(
@@ -231,6 +244,6 @@ class Events:
         return self
 
     async def __anext__(self) -> Event:
-        event = await asyncio.shield(asyncio.wrap_future(self._following.ask()))
+        event = await _shielded(self._following.ask())
         self._following.taken()
         return event

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import gc
 import signal
 import threading
 from contextlib import AsyncExitStack, suppress
@@ -52,6 +53,32 @@ def test_on_asyncio_an_event_comes_to_who_asks_again(member: str) -> None:
             assert events.revision == before
 
     asyncio.run(main())
+
+
+def test_cancelled_calls_and_watches_log_nothing_on_asyncio(member: str, caplog) -> None:
+    async def watch(store) -> None:
+        async with store.watch("quiet") as events:
+            await anext(events)
+
+    async def lose_lease(store) -> None:
+        async with store.lease(5) as lease:
+            await store.revoke(lease.id)
+            await asyncio.Event().wait()
+
+    async def main() -> None:
+        async with metadata.aio.connect(member) as store:
+            for work in (watch, lose_lease, lambda store: store.put("a", "1")):
+                for round_trips in range(5):
+                    task = asyncio.create_task(work(store))
+                    for _ in range(round_trips):
+                        await store.get("a")
+                    while task.cancel():  # also while it leaves its block
+                        await asyncio.sleep(0)
+                    await asyncio.gather(task, return_exceptions=True)
+
+    asyncio.run(main())
+    gc.collect()
+    assert [each for each in caplog.records if each.name in ("asyncio", "concurrent.futures")] == []
 
 
 def test_leaving_a_watch_ends_the_thread_that_waits(member: str) -> None:
