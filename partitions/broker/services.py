@@ -7,7 +7,6 @@ from __future__ import annotations
 import os
 import sys
 from collections.abc import Callable, Mapping, Sequence
-from functools import partial
 from typing import TypedDict
 
 from metadata.cluster.acls import Acl
@@ -501,10 +500,12 @@ class BrokerServices:
             client_traffic=self.for_admin.client_traffic,
             response_budget=data.response_budget,
             disk_backlog=data.partitions.disk_backlog,
-            disconnected=partial(
-                self.for_shares.share_sessions.disconnected, leader=self.share_leader
-            ),
+            disconnected=self._disconnected,
         )
+
+    def _disconnected(self, connection: int) -> None:
+        self.for_groups.connections.disconnected(connection)
+        self.for_shares.share_sessions.disconnected(connection, self.share_leader)
 
     def leadership(self, replica: Replica) -> None:
         """Tell the coordinators and the share groups that this broker has gained or lost a

@@ -9,6 +9,7 @@ clients which broker coordinates a group, and creates `__consumer_offsets` at th
     offset_commit      OffsetCommit and TxnOffsetCommit
     offsets            OffsetFetch and OffsetDelete
     administration     ListGroups, DescribeGroups and DeleteGroups
+    activity           DescribeGroupActivity, with the members' `connections`
     heartbeats         what the heartbeats of consumer, share and streams groups share
     descriptions       what the descriptions of these groups share
     services           what the handlers may use of the broker

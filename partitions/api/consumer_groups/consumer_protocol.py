@@ -56,6 +56,7 @@ def heartbeat(
         if owned is None
         else frozenset([(topic.topic_id, n) for topic in owned for n in topic.partitions]),
     )
+    services.connections.add(context.connection_id, request.group_id, said.member_id)
     topics = VisibleTopics(services, context)
     return HEARTBEATS.answer(coordinator, request.group_id, said, topics, _fill)
 

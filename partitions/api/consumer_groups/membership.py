@@ -151,6 +151,8 @@ def join(
         requires_known_member_id=context.api_version >= MEMBER_ID_REQUIRED_VERSION,
         can_skip_assignment=context.api_version >= SKIP_ASSIGNMENT_VERSION,
     )
+    member_id = ask.member_id or ask.new_member_id
+    services.connections.add(context.connection_id, request.group_id, member_id)
     waiting = _Waiting(coordinator, request.group_id, partial(_joined, context))
     error = coordinator.join(request.group_id, waiting, ask, VisibleTopics(services, context))
     if error is not ErrorCode.NONE:
@@ -245,6 +247,7 @@ def heartbeat(
     """Handle Heartbeat, which keeps a member of a classic consumer group from timing out. The
     response's error code tells the member to rejoin if necessary."""
     coordinator = find_coordinator(services, context, request.group_id, Operation.READ)
+    services.connections.add(context.connection_id, request.group_id, request.member_id)
     ask = HeartbeatRequest(request.member_id, request.generation_id, request.group_instance_id)
     error = coordinator.or_empty(request.group_id).heartbeat(ask)
     return heartbeats.HeartbeatResponse(error_code=error.value)

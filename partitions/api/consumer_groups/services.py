@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass, field
 
+from partitions.api.consumer_groups.connections import MemberConnections
 from partitions.api.framework.response_queue import ResponseQueue
 from partitions.api.framework.services import BaseServices
 from partitions.coordinators.groups.coordinators import GroupCoordinators
@@ -25,3 +26,4 @@ class GroupServices(BaseServices):
     admission: TransactionAdmission
     share_groups: ShareLeader
     listings: ResponseQueue = field(default_factory=ResponseQueue)
+    connections: MemberConnections = field(default_factory=MemberConnections)

@@ -428,6 +428,10 @@ class ClassicGroup:
             self._phases.state = ClassicGroupState.EMPTY
 
     @only_reads
+    def members(self) -> list[ClassicMember]:
+        return list(self._phases.members)
+
+    @only_reads
     def describe(self) -> GroupDescription:
         """Return the group's state and members for a DescribeGroups response."""
         phases = self._phases
