@@ -85,6 +85,15 @@ CONSENSUS: tuple[ConfigDef, ...] = (
         "about twice that snapshot's size.",
     ),
     ConfigDef(
+        "unsafe.reuse.topic.names",
+        boolean(default=False),
+        "Help running clients with topics that are deleted and created again. Each new partition "
+        "starts 100 leader epochs above the previous one, and a topic that is being created has "
+        "the error LEADER_NOT_AVAILABLE. The epochs start over after 20,000 partitions. For "
+        "throwaway clusters: the pytest fixture sets it.",
+        kafka=False,
+    ),
+    ConfigDef(
         "unsafe.no.fsync",
         boolean(default=False),
         "Do not wait for the disk. A power loss or a crash of the machine then loses "

@@ -240,6 +240,7 @@ class Broker:
             led=notices.local,
             on_leadership=self._leadership,
             first_term=lowest_term(properties.recovery),
+            staggers_terms=settings.switch("unsafe.reuse.topic.names"),
             fail=fail,
         )
         self.store_copy = BrokerStore(

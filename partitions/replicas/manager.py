@@ -70,6 +70,9 @@ from raftlog.seams import FileSystem
 from raftlog.types import NO_HARD_STATE, Entry, HardState, ReplicaId
 from raftlog.wal.wal import RecoveredGroup
 
+TERM_STEP = 100
+STEPPED_TERMS = 2_000_000
+"""Less than the jump of terms that `is_later_history` takes for a forced recovery."""
 log = structlog.get_logger()
 
 _UNMOUNTED = (
@@ -119,6 +122,7 @@ class ReplicaManager:
         on_leadership: Callable[[PartitionReplica], None],
         fail: Callable[[str], None],
         first_term: int = 0,
+        staggers_terms: bool = False,
     ) -> None:
         """Set up the manager, with these callbacks into the broker:
 
@@ -130,9 +134,11 @@ class ReplicaManager:
           process started.
         - `fail(reason)` ends the broker.
 
-        New Raft groups begin with `first_term`, or a later one.
+        New Raft groups begin with `first_term`, or a later one. With `staggers_terms`, each begins
+        above the earlier groups: librdkafka ignores a recreated topic with a lower leader epoch.
         """
         self._first_term = first_term
+        self._term_step = TERM_STEP if staggers_terms else 0
         self._engine = engine
         self._fs = fs
         reactor = self._reactor = engine.reactor
@@ -526,6 +532,7 @@ class ReplicaManager:
         # It starts in the term after the last completed reassignment, with that term's vote spent.
         first_vote = HardState(partition.settled_term + 1, self._me)
         first_term = max(partition.first_term, self._first_term)
+        first_term += group * self._term_step % STEPPED_TERMS
         hard_state = HardState(first_term, None) if is_initial_voter else first_vote
         wanted = PostponedReplica(creation, config, hard_state)
         wal = self._engine.wal

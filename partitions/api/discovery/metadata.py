@@ -158,6 +158,9 @@ class _View:
             return _failed(name, ErrorCode.TOPIC_AUTHORIZATION_FAILED)
         if name_fault(name):
             return self._missing(name, ErrorCode.INVALID_TOPIC_EXCEPTION)
+        if name in self._unfinished and self._services.settings.reuses_topic_names:
+            # librdkafka fails its records if a topic that it has known for 30 s becomes unknown.
+            return self._missing(name, ErrorCode.LEADER_NOT_AVAILABLE)
         topic = self._image.topic(name)
         if topic is None or name in self._unfinished:
             return self._missing(name, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)

@@ -44,6 +44,7 @@ class ApiSettings:
         """Read the cached settings again. Call this whenever dynamic settings have changed."""
         live = self._live
         self.auto_create_topics = live.switch("auto.create.topics.enable")
+        self.reuses_topic_names = live.switch("unsafe.reuse.topic.names")
         self.delete_topics = live.switch("delete.topic.enable")
         self.schemas_topic = live.text("schema.registry.topic")
         self.fetch_max_bytes = live.integer("fetch.max.bytes")

@@ -228,6 +228,14 @@ def test_what_could_not_be_made_is_asked_for_again(
     assert [line["reason"] for line in lines if "reason" in line] == reasons
 
 
+def test_a_reused_name_is_never_unknown_while_its_topic_is_created(services: FakeServices) -> None:
+    services.settings.reuses_topic_names = True
+    client = Client(services)
+    assert errors(client.ask(3, 9, about("new", auto=False))) == [("new", UNKNOWN)]
+    answer = client.ask(3, 9, about("new", auto=True))
+    assert errors(answer) == [("new", ErrorCode.LEADER_NOT_AVAILABLE)]
+
+
 def test_creation_can_be_off(services: FakeServices) -> None:
     client = Client(services)
     services.settings.auto_create_topics = False
