@@ -9,11 +9,12 @@ an old pytest, so this uses no stash and no new-style hook wrappers.
 from __future__ import annotations
 
 import sys
-from collections.abc import Generator, Iterator
+from collections.abc import Collection, Generator, Iterator
 from contextlib import ExitStack, contextmanager, nullcontext, suppress
 from functools import partial
 from importlib import import_module
 from pathlib import Path
+from traceback import walk_tb
 from types import ModuleType
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -44,11 +45,11 @@ NO_CLIENT = (
     "connect to `kafka.bootstrap`, or name `kafka_broker` among the test's fixtures"
 )
 OTHER_SIZE = (
-    "the test asks for brokers={}, but uses `kafka_broker`, which has {} for the whole session: "
+    "the test asks for brokers={}, but uses {}, which has {} for the whole session: "
     "give all marked tests that use it the same number"
 )
 OF_THE_SESSION = (
-    "the test's mark has `settings` or `secure`, but it uses `kafka_broker`, which runs for the "
+    "the test's mark has `settings` or `secure`, but it uses {}, which runs for the "
     "whole session: use only `kafka`, or put `kafka_settings` or `kafka_secure` into pytest's "
     "settings"
 )
@@ -58,9 +59,25 @@ CURE = (
     "runs for the whole session, create its topics in a fixture that uses `kafka_broker`, or with "
     "`kafka_apply`."
 )
+TRANSACTIONAL = (
+    "{test}{more} did not pass, after topics were deleted on brokers with transactional producers. "
+    "Such a producer that outlives its test does not create a deleted topic again, but waits for "
+    "it. Give each test its own producer, or create the topics in a fixture that uses "
+    "`kafka_broker`, or with `kafka_apply`."
+)
+UNDELETABLE = (
+    "the fixture `kafka` deletes each test's topics, which delete.topic.enable=false forbids: use "
+    "only the fixture `kafka_broker`, or `with kafka_broker(settings=...)`"
+)
+PORT_HELP = "A fixed port on localhost for the session's Kafka brokers, which then always start."
+ONE_WORKER = (
+    "kafka_port: {} workers of xdist cannot share port {}, because each has its own brokers: run "
+    "with `-n 0`, or use `kafka.bootstrap` in place of a fixed port"
+)
 ARGUMENTS = {"kafka_broker": (), "bad_day": ("brokers",), "nemesis": ("seed", "faults", "brokers")}
 KEYWORDS = ("settings", "secure")
 """The arguments that all marks have, only by name."""
+TESTBROKER = "partitions.testbroker"
 BROKERS = 3
 FURTHER_MAX = 2
 """At most this many clusters with other settings than the session's are kept running."""
@@ -88,11 +105,21 @@ def pytest_addoption(parser: pytest.Parser, pluginmanager: pytest.PytestPluginMa
     parser.addini("kafka_apply", "A file of `quorate apply` for the Kafka brokers, below rootdir.")
     parser.addini("kafka_settings", "Settings of the Kafka brokers, as NAME=VALUE.", "linelist")
     parser.addini("kafka_secure", "Give the Kafka brokers TLS, SCRAM and ACLs.", "bool", False)
+    number: Any = "int" if getattr(pytest, "version_tuple", ()) >= (8, 4) else None
+    parser.addini("kafka_port", PORT_HELP, number, 0)
     parser.getgroup("kafka").addoption(
         "--nemesis-seed",
         type=int,
         help="Seed of tests that are marked `nemesis`. [default: random]",
     )
+
+
+@pytest.hookimpl(hookwrapper=True)
+def pytest_runtest_call(item: pytest.Item) -> Generator[None, Any, None]:
+    faults = _faults(item.config)
+    faults.is_in_test = True
+    yield
+    faults.is_in_test = False
 
 
 def _testbroker() -> ModuleType:
@@ -104,6 +131,11 @@ def _testbroker() -> ModuleType:
     return import_module(".testbroker", __package__)
 
 
+def _part(name: str) -> ModuleType:
+    """Import a module of `fixture`. Projects that do not use the fixtures are spared that."""
+    return import_module(f".fixture.{name}", __package__)
+
+
 @pytest.fixture(scope="session")
 def kafka_broker() -> Iterator[Kafka]:
     """Provide one Kafka broker for the whole session, which keeps its topics between tests.
@@ -111,15 +143,11 @@ def kafka_broker() -> Iterator[Kafka]:
     `kafka_broker.bootstrap` is its address. If a test that is marked `bad_day` or `nemesis` uses
     this fixture, the fixture is the cluster into which the faults are injected.
     """
-    faults = _faults(_configs[-1]) if _configs else Faults()
-    with _refusals():
-        options = _of_session(_configs[-1]) if _configs else Options()
-        broker = faults.cluster(faults.shared_size, options)
-    if faults.is_shared:  # Otherwise `kafka` makes the topics anew for each test.
-        _apply(_configs[-1], broker)
-    yield broker
-    if not _configs:  # The project has imported only the fixtures, without the hooks.
-        faults.pytest_sessionfinish()
+    if _configs:
+        yield _faults(_configs[-1]).session_broker(_configs[-1])
+    else:  # The project has imported only the fixtures, without the hooks.
+        with _testbroker().kafka_broker() as broker:
+            yield broker
 
 
 @contextmanager
@@ -132,7 +160,7 @@ def _refusals() -> Iterator[None]:
 
 
 def _apply(config: pytest.Config, broker: Kafka) -> None:
-    if file := config.getini("kafka_apply"):
+    if file := _setting(config, "kafka_apply"):
         try:
             broker.apply(config.rootpath / file)
         except RuntimeError as error:
@@ -163,18 +191,25 @@ def kafka(request: pytest.FixtureRequest) -> Iterator[Kafka]:
         options = _of_test(item)
         is_own = not is_marked and options != _of_session(request.config)
         own = faults.cluster(0, options) if is_own else None
-    broker: Kafka = own or request.getfixturevalue("_kafka_faults" if is_marked else "kafka_broker")
+    broker: Kafka = own or (
+        request.getfixturevalue("_kafka_faults") if is_marked else _named_broker(request)
+    )
+    if broker._settings.get("delete.topic.enable", "").strip().lower() == "false":
+        pytest.fail(UNDELETABLE, pytrace=False)
     before = broker._admin.snapshot()
+    faults.is_after_transactions = broker in faults.with_transactions
 
     def clean_up() -> None:
-        if is_marked or (faults.shared_size and not is_own):
+        if broker._process is not None and (is_marked or faults.shared_size):
             broker.heal()
         broker._end_rebalances()
+        if broker.topics() - before.topics and broker._admin.has_transactions:
+            faults.with_transactions.add(broker)
         faults.still_read |= broker._admin.restore(before, has_failed=faults.has_failed)
         broker._wait_for_metadata()  # or the next test might still see, and so keep, the topics
 
     # Brokers validate records only against `_schemas`, where the session has the file's schemas.
-    shares_schemas = request.config.getini("kafka_apply") and "_schemas" in before.topics
+    shares_schemas = _setting(request.config, "kafka_apply") and "_schemas" in before.topics
     try:
         with nullcontext() if shares_schemas else broker.own_schema_registry():
             _apply(request.config, broker)
@@ -187,17 +222,58 @@ def kafka(request: pytest.FixtureRequest) -> Iterator[Kafka]:
             raise
 
 
+def _named_broker(request: pytest.FixtureRequest) -> Kafka:
+    """Return the test's `kafka_broker`, or ours if the project uses the name for something else."""
+    found: Any = None
+    if _part("overrides").may_feed_kafka(request.node):
+        try:
+            found = request.getfixturevalue("kafka_broker")
+        except (Exception, pytest.skip.Exception) as error:
+            modules = [
+                frame.f_globals.get("__name__", "") for frame, _ in walk_tb(error.__traceback__)
+            ]
+            if any(each.endswith(TESTBROKER) for each in modules):  # It was to yield our broker.
+                raise
+    # Not `isinstance`: the module may be loaded under two names, and mocks pass that check.
+    is_ours = any(each.__module__.endswith(TESTBROKER) for each in type(found).__mro__)
+    broker: Kafka = found if is_ours else _faults(request.config).session_broker(request.config)
+    return broker
+
+
 def _faults(config: pytest.Config) -> Faults:
+    if not config.pluginmanager.has_plugin(Faults.NAME):  # Only the fixtures were imported.
+        config.pluginmanager.register(Faults(), Faults.NAME)
     faults: Any = config.pluginmanager.get_plugin(Faults.NAME)
-    return faults or Faults()
+    return faults
+
+
+def _setting(config: pytest.Config, name: str) -> Any:
+    """Return one of our settings of pytest, or None if only the fixtures were imported."""
+    return config.getini(name) if config in _configs else None
 
 
 def _is_marked(item: pytest.Item) -> bool:
     return any(map(item.get_closest_marker, ("bad_day", "nemesis")))
 
 
-def _shares(item: pytest.Item) -> bool:
-    return "kafka_broker" in getattr(item, "fixturenames", ())
+def _uses(item: pytest.Item, fixture: str) -> bool:
+    """Return whether the test uses our fixture, and not only the project's of the same name."""
+    is_named = fixture in getattr(item, "fixturenames", ())
+    return is_named and _part("overrides").uses_ours(item, fixture)
+
+
+def _marks_with_options(item: pytest.Item) -> list[pytest.Mark]:
+    marks = item.iter_markers()
+    return [each for each in marks if each.name in ARGUMENTS and each.kwargs.keys() & KEYWORDS]
+
+
+def _shares(item: pytest.Item) -> str:
+    """Return what ties the test to the session's cluster, or "" if nothing does."""
+    if _uses(item, "kafka_broker"):
+        return "`kafka_broker`"
+    if _faults(item.config).port and not (_marks_with_options(item) and _uses(item, "kafka")):
+        return "the cluster at `kafka_port`"
+    return ""
 
 
 def _arguments(item: pytest.Item) -> dict[str, Any]:
@@ -220,12 +296,12 @@ def _arguments(item: pytest.Item) -> dict[str, Any]:
 
 def _of_session(config: pytest.Config) -> Options:
     settings = {}
-    for line in config.getini("kafka_settings"):
+    for line in _setting(config, "kafka_settings") or ():
         name, equals, value = line.partition("=")
         if not equals:
             raise ValueError(f"kafka_settings: {line!r} is not NAME=VALUE")
         settings[name.strip()] = value.strip()
-    return Options(frozenset(settings.items()), config.getini("kafka_secure"))
+    return Options(frozenset(settings.items()), bool(_setting(config, "kafka_secure")))
 
 
 def _of_test(item: pytest.Item) -> Options:
@@ -234,12 +310,11 @@ def _of_test(item: pytest.Item) -> Options:
     _arguments(item)
     session = _of_session(item.config)
     settings, secure = dict(session.settings), session.secure
-    for mark in reversed(list(item.iter_markers())):
-        if mark.name in ARGUMENTS and mark.kwargs.keys() & KEYWORDS:
-            if _shares(item):
-                raise ValueError(OF_THE_SESSION)
-            settings |= _testbroker()._as_text(mark.kwargs.get("settings"))
-            secure = mark.kwargs.get("secure", secure)
+    for mark in reversed(_marks_with_options(item)):
+        if shared := _shares(item):
+            raise ValueError(OF_THE_SESSION.format(shared))
+        settings |= _testbroker()._as_text(mark.kwargs.get("settings"))
+        secure = mark.kwargs.get("secure", secure)
     if not isinstance(secure, bool):
         raise ValueError(f"secure={secure!r} is neither True nor False")
     return Options(frozenset(settings.items()), secure)
@@ -252,8 +327,15 @@ class Faults:
     NAME = "quorate-faults"
 
     def __init__(self) -> None:
+        self.port = 0
+        """The fixed port of the session's cluster, or 0."""
+        self._session: Kafka | None = None
+        self._members: Collection[Any] | None = None
+        """The members of the session's groups before the current test, if it lacks `kafka`."""
+        self.is_in_test = False
+        """Whether a test function runs. A report is then that of a subtest."""
         self.is_shared = False
-        """Whether some collected test uses the fixture `kafka_broker` directly."""
+        """Whether some collected test uses the fixture `kafka_broker` directly, or the port."""
         self.shared_size = 0
         """If tests that are marked for fault injection use the fixture `kafka_broker`, this is the
         number of brokers in that fixture's cluster. Otherwise it is 0."""
@@ -265,9 +347,25 @@ class Faults:
         """Each topic that the current clean-up has deleted under a live group: (group, topic)."""
         self._deleted_after: dict[tuple[str, str], list[str]] = {}
         """The tests after which that has happened, by group and topic."""
+        self.with_transactions: set[Kafka] = set()
+        """The clusters that have lost topics which a transactional producer may have used."""
+        self.is_after_transactions = False
+        """Whether the test that is being set up has such a cluster."""
+        self._not_passed: list[str] = []
+        """Those tests, until they pass: one that hangs may never get a report."""
         self._clusters: dict[tuple[int, Options], tuple[Kafka, ExitStack]] = {}
         """The running clusters by size and options, the most recently used last."""
         self._refused: dict[tuple[int, Options], str] = {}
+
+    def session_broker(self, config: pytest.Config) -> Kafka:
+        """Return the session's cluster, and start it if it is not running."""
+        if self._session is None:
+            with _refusals():
+                broker = self.cluster(self.shared_size, _of_session(config))
+            if self.is_shared:  # Otherwise `kafka` makes the topics anew for each test.
+                _apply(config, broker)
+            self._session = broker
+        return self._session
 
     def cluster(self, size: int, options: Options) -> Kafka:
         """Return the cluster of `size` brokers with faults, or for 0 the plain broker, and start it
@@ -276,11 +374,13 @@ class Faults:
         if key in self._refused:
             raise ValueError(self._refused[key])
         if key not in self._clusters:
-            self._make_room(options)
+            session = _of_session(_configs[-1]) if _configs else Options()
+            port = self.port if key == (self.shared_size, session) else 0
+            self._make_room(options, session)
             module, stack = _testbroker(), ExitStack()
             start = partial(module.bad_day, size) if size else module.kafka_broker
             try:
-                started = start(settings=dict(options.settings), secure=options.secure)
+                started = start(settings=dict(options.settings), secure=options.secure, port=port)
                 self._clusters[key] = stack.enter_context(started), stack
             except ValueError as error:
                 self._refused[key] = str(error)
@@ -288,12 +388,40 @@ class Faults:
         self._clusters[key] = self._clusters.pop(key)
         return self._clusters[key][0]
 
-    def _make_room(self, options: Options) -> None:
+    def _make_room(self, options: Options, session: Options) -> None:
         """Stop the least recently used further cluster, if one with `options` would be too many."""
-        session = _of_session(_configs[-1]) if _configs else Options()
         further = [key for key in self._clusters if key[1] != session]
         if options != session and len(further) >= FURTHER_MAX:
             self._clusters.pop(further[0])[1].close()
+
+    @pytest.hookimpl(tryfirst=True)
+    def pytest_sessionstart(self, session: pytest.Session) -> None:
+        """Check the fixed port before the collection, since a module may connect when imported."""
+        config = session.config
+        if PORT_HELP not in config._parser._inidict["kafka_port"]:
+            return  # The project has its own setting of this name.
+        try:
+            self.port = int(config.getini("kafka_port"))
+            if self.port and not config.option.collectonly:
+                _part("ports").check(self.port)
+        except (TypeError, ValueError) as error:
+            raise pytest.UsageError(f"kafka_port: {error}") from None
+
+    @pytest.hookimpl(optionalhook=True)
+    def pytest_xdist_setupnodes(self, specs: Collection[object]) -> None:
+        if self.port and len(specs) > 1:
+            raise pytest.UsageError(ONE_WORKER.format(len(specs), self.port))
+
+    @pytest.hookimpl(tryfirst=True)
+    def pytest_runtestloop(self, session: pytest.Session) -> None:
+        """Start the cluster at the fixed port, outside of any test's time limit."""
+        if self.port and session.items and not session.config.option.collectonly:
+            try:
+                self.session_broker(session.config)
+            except (RuntimeError, pytest.fail.Exception) as error:
+                # A worker of xdist cannot end the session. There, each test's setup fails.
+                if not hasattr(session.config, "workerinput"):
+                    raise pytest.UsageError(f"kafka_port: {error}") from None
 
     @pytest.hookimpl(trylast=True)
     def pytest_sessionfinish(self) -> None:
@@ -307,18 +435,29 @@ class Faults:
         pytest would keep the failure for the whole session."""
         if fixturedef.scope != "function":
             self._keep_new_topics()
+        else:
+            self._clean_groups_before(request.node)
         outcome = yield
-        if fixturedef.argname == "kafka_broker" and fixturedef.func.__module__ == __name__:
+        if fixturedef.argname == "kafka_broker" and _part("overrides").is_ours(fixturedef):
             if outcome.excinfo:
                 fixturedef.finish(request)
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_runtest_setup(self, item: pytest.Item) -> None:
-        self.has_failed = False
+        self.has_failed, self._members = False, None
+        if self.port:
+            self.session_broker(item.config)
         if _shares(item):
-            self._keep_new_topics()
+            if _uses(item, "kafka_broker") or not _uses(item, "kafka"):
+                self._keep_new_topics()
             with _refusals():
                 _of_test(item)
+
+    def _clean_groups_before(self, item: pytest.Item) -> None:
+        """Do for the groups what `kafka` does, if a test uses the session's cluster without it.
+        This is called once the fixtures that outlive the test are set up."""
+        if self._session and self._members is None and _shares(item) and not _uses(item, "kafka"):
+            self._members = self._session._admin.clean_groups()
 
     def _keep_new_topics(self) -> None:
         """Let topics that are created outside of tests remain, even with an earlier test's name."""
@@ -327,13 +466,21 @@ class Faults:
 
     @pytest.hookimpl(trylast=True)
     def pytest_runtest_teardown(self) -> None:
-        """End the rebalances of a test that has used only `kafka_broker`."""
+        """End the rebalances of a test without `kafka`, and remove its members if it has failed."""
         for cluster, _ in self._clusters.values():
             cluster._end_rebalances()
+        if self._session and self._members is not None and self.has_failed:
+            self._session._admin.clean_groups(only=self._members)
 
     def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
         for group, topic in getattr(report, "kafka_still_read", ()):
             self._deleted_after.setdefault((group, topic), []).append(report.nodeid)
+        if getattr(report, "kafka_after_transactions", False) and not report.skipped:
+            self._not_passed.append(report.nodeid)
+        is_subtest = hasattr(report, "context")
+        has_passed = report.when == "call" and not (report.failed or is_subtest)
+        if has_passed and report.nodeid in self._not_passed:
+            self._not_passed.remove(report.nodeid)
 
     def pytest_terminal_summary(self, terminalreporter: Any) -> None:
         """Name the topics that were deleted under live groups. A Python warning would fail the
@@ -346,6 +493,11 @@ class Faults:
                     DELETED.format(topic=topic, test=test, more=more, group=group)
                 )
             terminalreporter.line(CURE)
+        if self._not_passed:
+            test, *others = self._not_passed
+            more = f" and {len(others)} more" if others else ""
+            terminalreporter.section("Kafka topics deleted after transactions", yellow=True)
+            terminalreporter.line(TRANSACTIONAL.format(test=test, more=more))
 
     def pytest_configure(self, config: pytest.Config) -> None:
         for marker in MARKERS:
@@ -373,12 +525,13 @@ class Faults:
         shared = self.shared_size if _shares(item) else 0
         size: int = _arguments(item).get("brokers", shared or BROKERS)
         if shared and size != shared:
-            raise ValueError(OTHER_SIZE.format(size, shared))
+            raise ValueError(OTHER_SIZE.format(size, _shares(item), shared))
         return size
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_runtest_call(self, item: pytest.Item) -> None:
         """Inject faults only during the test itself, not during the setup of its fixtures."""
+        self._clean_groups_before(item)
         if not item.get_closest_marker("nemesis"):
             return
         if item not in self.brokers:
@@ -397,31 +550,39 @@ class Faults:
         """Heal the cluster before the test's teardown. If the test failed, add the injected faults
         to its report, and the command that repeats them."""
         story: list[str] = []
-        if call.when == "call" and item in self.brokers:
+        if call.when == "call" and item in self.brokers and not self.is_in_test:
             try:
-                self._finish(item, story, has_passed=call.excinfo is None)
+                self._finish(item, story, has_passed=not (call.excinfo or self.has_failed))
             except (Exception, pytest.fail.Exception):
                 call.excinfo = call.excinfo or pytest.ExceptionInfo.from_current()
         outcome = yield
         report = outcome.get_result()
-        self.has_failed |= call.excinfo is not None
+        self.has_failed |= report.failed if self.is_in_test else call.excinfo is not None
+        if self.is_in_test and report.failed and item in self.brokers:
+            story = self._story(item)
         if self.still_read:  # The report carries it from a worker of xdist to the summary.
             report.kafka_still_read, self.still_read = sorted(self.still_read), set()
+        if self.is_after_transactions:
+            report.kafka_after_transactions, self.is_after_transactions = True, False
         if story and report.failed:
             report.sections.append(("Faults of the Kafka brokers", "\n".join(story)))
+
+    def _story(self, item: pytest.Item) -> list[str]:
+        from shlex import quote
+
+        story = self.brokers[item].story()
+        if item in self._seeds:
+            story += ["", f"again: pytest {quote(item.nodeid)} --nemesis-seed={self._seeds[item]}"]
+        return story
 
     def _finish(self, item: pytest.Item, story: list[str], *, has_passed: bool) -> None:
         """Heal the test's cluster, and append a description of the injected faults to `story`. A
         test that has passed is failed if it had faults but sent no request to the cluster, and gets
         a warning if a fault never occurred."""
-        from shlex import quote
-
         brokers = self.brokers[item]
         had_faults, (requests, unmet) = bool(brokers.story()), brokers.traffic()
         brokers.heal()
-        story += brokers.story()
-        if item in self._seeds:
-            story += ["", f"again: pytest {quote(item.nodeid)} --nemesis-seed={self._seeds[item]}"]
+        story += self._story(item)
         if not has_passed:
             return
         if had_faults and not requests:

@@ -41,6 +41,7 @@ REGISTRY = (
     *("registry", "serve", "--listen=127.0.0.1:0", "--stop-with-stdin", "--output=json"),
     *OF_CLIENTS,
 )
+_BREAK_CONNECTIONS = ("begin", "begin_at_coordinator", "end", "nemesis", "fail_next", "lose_next")
 _ADMIN = "admin"
 _LIBRARIES = ("confluent-kafka", "aiokafka", "kafka-python", "schema-registry")
 _END_OF_INPUT = b"\x04\n"
@@ -86,6 +87,9 @@ class Kafka:
         self._security: dict[str, str] = {}
         """The settings of TLS and SASL from that file."""
         self._rebalances: list[JoiningConsumer] = []
+        self._settings: dict[str, str] = {}
+        """The broker settings that the test has given."""
+        self._stack = ExitStack()
 
     def client_settings(
         self, library: str = "confluent-kafka", *, user: str | None = None
@@ -121,7 +125,7 @@ class Kafka:
         """Create a user of the secure mode, whose credentials `client_settings(user=name)` returns.
 
         The user may only create and write the topics of `produce`, read those of `consume`, and use
-        these groups and transactional ids. `"*"` stands for all.
+        these groups and transactional ids. `"*"` stands for all, and `"orders-*"` for a prefix.
         """
         if not self._security:
             raise RuntimeError(_NOT_SECURE)
@@ -178,7 +182,7 @@ class Kafka:
             for registry in self._registries[-1:]:  # It is not the test that asks for it.
                 registry.bootstrap = self._own_bootstrap
             options.append(f"--schema-registry={self.schema_registry}")
-        _run("cli.main", b"", "apply", os.path.abspath(file), *options, *OF_CLIENTS)
+        _run("apply", os.path.abspath(file), *options, *OF_CLIENTS)
 
     def topics(self) -> set[str]:
         """Return the names of all topics except internal ones."""
@@ -193,7 +197,14 @@ class Kafka:
         from .fixture.admin import FixtureAdmin
 
         own = {"bootstrap.servers": self._own_bootstrap, "client.id": OWN_CLIENT}
-        return FixtureAdmin(own | self._security, _run)
+        return FixtureAdmin(own | self._security, self._tell_remover)
+
+    def _tell_remover(self, *command: Any) -> None:
+        self._remover.do(*command)
+
+    @cached_property
+    def _remover(self) -> Process:
+        return self._stack.enter_context(_quorate(module="partitions.fixture.remove_members"))
 
     # --- fault injection
 
@@ -290,6 +301,8 @@ class Kafka:
                 "this broker has no proxy, for speed, so faults cannot be injected. "
                 "Mark the test with @pytest.mark.bad_day, or use `with bad_day() as kafka:`"
             )
+        if command in _BREAK_CONNECTIONS:
+            self._admin.had_faults = True
         return self._process.do(command, *arguments)
 
 
@@ -418,23 +431,25 @@ def _command(module: str, *arguments: str) -> list[str]:
     return list(launcher["command"](module, *arguments))
 
 
-def _run(module: str, stdin: bytes, *arguments: str) -> None:
-    """Run a module of ours. Raises RuntimeError with its error output if it fails."""
-    command = _command(module, *arguments)
-    done = subprocess.run(command, input=stdin, capture_output=True, check=False)
+def _run(*arguments: str) -> None:
+    """Run `quorate`. Raises RuntimeError with its error output if it fails."""
+    command = _command("cli.main", *arguments)
+    done = subprocess.run(command, input=b"", capture_output=True, check=False)
     if done.returncode:
         raise RuntimeError(done.stderr.decode(errors="replace").strip())
 
 
 @contextmanager
-def _quorate(*command: str, environment: Mapping[str, str] | None = None) -> Iterator[Process]:
+def _quorate(
+    *command: str, module: str = "cli.main", environment: Mapping[str, str] | None = None
+) -> Iterator[Process]:
     """Run `quorate` with the arguments `command` in a subprocess, which ends with the `with` block
     or with this process."""
     owner = os.getpid()
     with (
         tempfile.TemporaryFile() as complaints,
         subprocess.Popen(
-            _command("cli.main", *command),
+            _command(module, *command),
             stdin=subprocess.PIPE,  # the process stops when this is closed
             stdout=subprocess.PIPE,
             stderr=complaints,
@@ -457,10 +472,21 @@ def _quorate(*command: str, environment: Mapping[str, str] | None = None) -> Ite
 
 @contextmanager
 def _brokers(
-    command: Sequence[str], settings: Mapping[str, object] | None, secure: bool
+    command: Sequence[str],
+    count: int,
+    settings: Mapping[str, object] | None,
+    secure: bool,
+    port: int,
 ) -> Iterator[Kafka]:
-    given = _as_text(settings)
-    options = [f"--fixture-settings={json.dumps(given)}", *(["--secure"] if secure else [])]
+    from .fixture import ports
+
+    ports.check(port)
+    given = {"unsafe.reuse.topic.names": "true"} | _as_text(settings)
+    for name, text in given.items():  # Otherwise no topic could be created, and clients would wait.
+        if name.endswith(".replication.factor") and text.strip().isdecimal():
+            given[name] = str(min(int(text), count))
+    options = [f"--fixture-settings={json.dumps(given)}", f"--fixture-port={port}"]
+    options += ["--secure"] if secure else []
     # A broker would prefer a variable to the setting that the test has given.
     hidden = {f"QUORATE_{name.upper().replace('.', '_')}" for name in given}
     environment = {name: text for name, text in os.environ.items() if name not in hidden}
@@ -468,6 +494,7 @@ def _brokers(
         ready = process.read()
         kafka = Kafka(ready["bootstrap"], process if "own_bootstrap" in ready else None)
         kafka._own_bootstrap = ready.get("own_bootstrap", kafka.bootstrap)
+        kafka._settings = given
         if secure:
             kafka._client_config = ready["client_configs"][_ADMIN]
             lines = Path(kafka._client_config).read_text(encoding="utf-8").splitlines()
@@ -479,28 +506,35 @@ def _brokers(
         finally:
             for rebalance in kafka._rebalances:
                 rebalance.stop()
+            kafka._stack.close()
             if "_admin" in vars(kafka):
                 kafka._admin.disconnect()
 
 
 @contextmanager
 def kafka_broker(
-    *, settings: Mapping[str, object] | None = None, secure: bool = False
+    *, settings: Mapping[str, object] | None = None, secure: bool = False, port: int = 0
 ) -> Iterator[Kafka]:
-    """Start a broker on a free port of 127.0.0.1, and remove it with all its data after the block.
+    """Start a broker on 127.0.0.1, and remove it with all its data after the block.
 
     `settings` are broker settings, such as `{"num.partitions": 3}`; a wrong one raises ValueError.
-    `secure` turns on TLS, SCRAM and ACLs: see `Kafka.client_settings`.
+    `secure` turns on TLS, SCRAM and ACLs: see `Kafka.client_settings`. `port` is a fixed port in
+    place of a free one; one that is taken raises ValueError.
     """
-    with _brokers(ONE_BROKER, settings, secure) as kafka:
+    with _brokers(ONE_BROKER, 1, settings, secure, port) as kafka:
         yield kafka
 
 
 @contextmanager
 def bad_day(
-    brokers: int = 3, *, settings: Mapping[str, object] | None = None, secure: bool = False
+    brokers: int = 3,
+    *,
+    settings: Mapping[str, object] | None = None,
+    secure: bool = False,
+    port: int = 0,
 ) -> Iterator[Kafka]:
-    """Start a cluster into which faults can be injected, and remove it after the block. `settings`
-    and `secure` are those of `kafka_broker`."""
-    with _brokers(("jepsen", "brokers", str(brokers), "--output=json"), settings, secure) as kafka:
+    """Start a cluster into which faults can be injected, and remove it after the block. The other
+    arguments are those of `kafka_broker`."""
+    command = ("jepsen", "brokers", str(brokers), "--output=json")
+    with _brokers(command, brokers, settings, secure, port) as kafka:
         yield kafka

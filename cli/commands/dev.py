@@ -139,6 +139,7 @@ PORT = click.IntRange(0, 65535)
 )
 @click.option("--stop-with-stdin", is_flag=True, hidden=True)
 @click.option("--fixture-settings", default="{}", hidden=True)
+@click.option("--fixture-port", type=PORT, default=0, hidden=True)
 @output_option
 def dev(
     nodes: int | None,
@@ -158,6 +159,7 @@ def dev(
     unsafe_no_fsync: bool,
     stop_with_stdin: bool,
     fixture_settings: str,
+    fixture_port: int,
     output: str,
 ) -> None:
     """Run a cluster on this machine until Ctrl-C.
@@ -188,7 +190,7 @@ def dev(
         ready_timeout_s,
         stop_with_stdin=stop_with_stdin,
         registry=registry,
-        console_port=console_port,
+        console_port=0 if fixture_port else console_port,
         registry_port=registry_port,
     )
     for left in temporary.remove_abandoned():
@@ -197,6 +199,8 @@ def dev(
         plan = plans.obtain(root, nodes, port, secure=secure)
         if store or store_port is not None:
             plan = plans.with_store(plan, store_port)
+        if fixture_port:
+            plan = plans.with_kafka_port(plan, fixture_port)
         _check_ports(plan, options)
         refused = prepare(
             plan,

@@ -161,6 +161,12 @@ def with_store(plan: DevPlan, port: int | None) -> DevPlan:
     return replace(plan, brokers=tuple(replace(b, store=Address(HOST, p)) for b, p in pairs))
 
 
+def with_kafka_port(plan: DevPlan, port: int) -> DevPlan:
+    """Return a copy in which the first broker has this Kafka port, and all other ports stay."""
+    first, *others = plan.brokers
+    return replace(plan, brokers=(replace(first, kafka=Address(HOST, port)), *others))
+
+
 def _pick(count: int) -> list[int]:
     try:
         return free_ports.pick(count)

@@ -8,7 +8,7 @@ listen on ::1, and proxies on 127.0.0.1.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from functools import partial
 from itertools import product
@@ -71,6 +71,22 @@ class Proxies(Links):
         address = self.address(node), port
         target = self.listens(node), port
         self._thread.open(address, target, relay, partial(self._directions_of, node, address))
+
+    def publish_any(
+        self, address: Address, ports: Mapping[int, int], running: Callable[[], list[int]]
+    ) -> None:
+        """Lead each connection to `address` to the published port of the least disturbed node."""
+
+        def trouble(node: int) -> tuple[bool, bool, int]:
+            is_down = not system.is_listening((self.address(node), ports[node]))
+            cut = [link for link, each in self._directions.items() if node in link and each.is_cut]
+            return is_down or node not in running(), any(CLIENT in link for link in cut), len(cut)
+
+        def target() -> Address:
+            node = min(ports, key=trouble)
+            return self.address(node), ports[node]
+
+        self._thread.open(address, target)
 
     def _directions_of(self, node: int, address: Address, client: Address) -> Directions:
         nodes = {pid: each for each, pid in list(self._pids.items())}

@@ -198,14 +198,14 @@ class Proxy:
     def __init__(
         self,
         listen: Address,
-        target: Address,
+        target: Address | Callable[[], Address],
         relay: Callable[[], Relay],
         directions: Callable[[Address], Directions],
     ) -> None:
         """Create a proxy from `listen` to the server at `target`. Given a client's address,
         `directions` returns the state (cut, delayed or reordered) of both directions of that
         client's link. It may block, and is called in another thread."""
-        self._target = target
+        self._target = target if callable(target) else lambda: target
         self._relay = relay
         self._directions = directions
         self._socket: trio.socket.SocketType
@@ -239,7 +239,7 @@ class Proxy:
         Until then the port is not even bound: macOS drops connections to a bound port that does not
         listen, where Linux refuses them.
         """
-        if system.is_listening(self._target):
+        if system.is_listening(self._target()):
             listener = socket.create_server(self.address, backlog=BACKLOG)
             self._socket = trio.socket.from_stdlib_socket(listener)
             self._accepting = trio.CancelScope()
@@ -267,7 +267,7 @@ class Proxy:
                 await directions.until_healed()
                 if system.has_closed(client.socket.fileno()):
                     return  # none of its data ever got through
-                server = await trio.open_tcp_stream(*self._target)
+                server = await trio.open_tcp_stream(*self._target())
             except OSError:
                 client.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, RESET)
                 self._refuse()
@@ -306,14 +306,14 @@ class ProxyThread:
     def open(
         self,
         listen: Address,
-        target: Address,
+        target: Address | Callable[[], Address],
         relay: Callable[[], Relay] = PassThrough,
         directions: Callable[[Address], Directions] | None = None,
     ) -> Proxy:
         """Start a proxy for the server at `target` on this machine.
 
         Clients can connect immediately. Port 0 selects a free port. Without `directions`, the link
-        is never disturbed.
+        is never disturbed. A function as `target` chooses the server for each connection.
         """
         host, port = listen
         address = host, port or free_ports.pick(1)[0]

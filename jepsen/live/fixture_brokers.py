@@ -229,7 +229,9 @@ def _named(names: type[E], wanted: str) -> E:
     raise ValueError(f"Kafka has no {wanted!r}. Similar names: {', '.join(near)}")
 
 
-def main(directory: Path, count: int, settings: Mapping[str, str], *, secure: bool) -> None:
+def main(
+    directory: Path, count: int, settings: Mapping[str, str], *, secure: bool, port: int
+) -> None:
     """Run this many brokers. Raises SettingsRefused and Unsuitable."""
     reason = missing()
     if reason is not None:
@@ -238,6 +240,8 @@ def main(directory: Path, count: int, settings: Mapping[str, str], *, secure: bo
         brokers = Brokers(directory, links, range(1, count + 1), settings, secure=secure)
         try:
             brokers.start()
+            if port:
+                brokers.serve_at(port)
             _say(brokers.document())
             trio.run(Commands(brokers).run)
         finally:

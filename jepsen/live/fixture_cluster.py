@@ -24,6 +24,7 @@ from partitions.client import Address, Client, CoordinatorDestination
 from partitions.tools.client_settings.security import parse
 from partitions.tools.provisioning import fixture_settings, security
 from partitions.tools.provisioning.formatting import format_directory
+from raftlog import system
 from raftlog.disk.properties import Properties, Voter
 
 T = TypeVar("T")
@@ -78,6 +79,8 @@ class Brokers(Quorate):
         self.release = links.release
         self.is_draining = False
         """Whether the fault `transfer` may have left a broker that does not want to lead."""
+        self._proxies = links
+        self._fixed_address = ""
         self._of_test = of_test or {}
         self._keys = self.directory / security.FOLDER if secure else None
         self._own_ports = {node: self.free_port() for node in nodes}
@@ -90,8 +93,9 @@ class Brokers(Quorate):
         """Return what clients need to connect, under the names of `quorate dev --output json`."""
         keys = self._keys
         admin = {security.ADMIN: str(security.client_config(keys, security.ADMIN))} if keys else {}
+        first, *others = map(self.for_clients, self.nodes)
         return {
-            "bootstrap": ",".join(map(self.for_clients, self.nodes)),
+            "bootstrap": ",".join([self._fixed_address or first, *others]),
             "own_bootstrap": self.bootstrap(),
             "client_configs": admin,
         }
@@ -140,6 +144,13 @@ class Brokers(Quorate):
             )
         self.heal()
         self.wait_until(self.knows_all)
+
+    def serve_at(self, port: int) -> None:
+        """Let clients bootstrap from this port of 127.0.0.1, whichever broker a fault hits."""
+        self._proxies.publish_any(("127.0.0.1", port), self.clients, self.running)
+        self._fixed_address = f"127.0.0.1:{port}"
+        if not _eventually(partial(system.is_listening, ("127.0.0.1", port))):
+            raise Unsuitable(f"cannot listen on {self._fixed_address}")
 
     def stop(self) -> None:
         """Kill the brokers: their data is deleted anyway, and a fault could delay a shutdown."""

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import re
 import shutil
+import socket
 from pathlib import Path
 
 import pytest
 
+from raftlog import free_ports, system
 from tests.live.test_testbroker import PATIENCE_S, left, of_project, project, run
 from tests.live.waiting import wait_for
 
@@ -37,7 +39,7 @@ def run_shop(project, *arguments):
 
 
 def test_a_small_session(project):
-    assert run_shop(project, "-m", "small", "-k", "[0]") == (8, 1)
+    assert run_shop(project, "-m", "small", "-k", "[0]") == (9, 1)
 
 
 @pytest.mark.soak
@@ -164,3 +166,204 @@ def test_settings_of_the_session_and_of_marks(project, monkeypatch):
     ):
         assert reason in said, said
     assert left(project) == []
+
+
+LEFT_BEHIND = """
+import time
+import pytest
+from confluent_kafka import Consumer, Producer
+
+left_open, epochs = [], []
+
+def join(kafka, group, *topics, **settings):
+    producer = Producer(kafka.client_settings())
+    producer.produce(topics[0], "1")
+    assert producer.flush(60) == 0
+    settings |= {"group.id": group, "auto.offset.reset": "earliest", "log_level": 0}
+    left_open.append(Consumer(kafka.client_settings() | settings))
+    left_open[-1].subscribe(list(topics))
+    return left_open[-1]
+
+def members(kafka):
+    return {each.id for each in kafka._admin.members()}
+
+@pytest.fixture(scope="session")
+def application(kafka_broker):
+    consumer = join(kafka_broker, "application", "audit")
+    assert consumer.poll(60)
+    return {consumer.memberid()}
+
+@pytest.fixture(autouse=True)
+def only_the_application_is_left(kafka_broker, application):
+    assert members(kafka_broker) == application
+
+@pytest.mark.parametrize("protocol", ["consumer", "classic"])
+def test_open_consumer(kafka, protocol):
+    record = join(kafka, "billing", "orders", **{"group.protocol": protocol}).poll(60)
+    assert all(record.leader_epoch() > epoch for epoch in epochs)
+    epochs.append(record.leader_epoch())
+
+def test_unfinished_rebalance(kafka):
+    assert join(kafka, "billing", "orders").poll(60)
+    join(kafka, "billing", "orders")
+    while len(members(kafka)) < 3:
+        time.sleep(0.05)
+
+def test_closed_static_member(kafka_broker):
+    consumer = join(kafka_broker, "billing", "audit", **{"group.instance.id": "one"})
+    assert consumer.poll(60)
+    consumer.close()
+
+@pytest.mark.xfail(raises=ZeroDivisionError, strict=True)
+def test_fails_without_kafka(kafka_broker):
+    assert join(kafka_broker, "failing", "audit").poll(60)
+    1 / 0
+
+def test_consumer_with_a_topic_that_stays(kafka, application):
+    consumer = join(kafka, "both", "orders", "audit")
+    assert consumer.poll(60)
+    application.add(consumer.memberid())
+
+@pytest.fixture(scope="session")
+def transactional(kafka_broker):
+    producer = Producer(kafka_broker.client_settings() | {"transactional.id": "shop"})
+    producer.init_transactions(60)
+    return producer
+
+@pytest.mark.parametrize("seconds", [60, 0.5])
+def test_transaction(kafka, transactional, seconds):
+    transactional.begin_transaction()
+    transactional.produce("payments", "1")
+    transactional.commit_transaction(seconds)
+"""
+
+
+@pytest.mark.guard
+def test_members_that_tests_leave_are_removed_and_the_application_stays(project):
+    (project / "test_left.py").write_text(LEFT_BEHIND)
+    said = run(project, "test_left.py", "-p", "no:randomly", limit_s=SESSION_S).stdout
+    assert "1 failed, 6 passed, 1 xfailed in" in said, said
+    assert "while group 'billing' still read it" in said
+    assert "test_transaction[0.5] did not pass, after topics were deleted" in said
+    assert left(project) == []
+
+
+NAMES = """
+import pytest
+import quorate
+from confluent_kafka import Producer
+from partitions.pytest_plugin import kafka, kafka_broker
+
+def test_imported(kafka, kafka_broker):
+    assert kafka is kafka_broker
+
+class UsesKafka:
+    def test_kafka(self, kafka):
+        assert kafka.topics() == set()
+
+class TestBuiltOnKafka(UsesKafka):
+    @pytest.fixture
+    def kafka_broker(self, kafka):
+        return kafka.bootstrap
+
+    @pytest.mark.kafka_broker(settings={"default.replication.factor": 3})
+    def test_settings(self, kafka, kafka_broker):
+        errors, producer = [], Producer({"bootstrap.servers": kafka_broker})
+        producer.produce("orders", "1", on_delivery=lambda error, _: errors.append(error))
+        producer.flush(60)
+        assert errors == [None]
+
+class TestWrapped(UsesKafka):
+    @pytest.fixture
+    def kafka_broker(self, kafka_broker):
+        return kafka_broker.bootstrap
+
+class TestUnavailable(UsesKafka):
+    @pytest.fixture
+    def kafka_broker(self):
+        pytest.skip("no Docker")
+
+class TestAsynchronous(UsesKafka):
+    @pytest.fixture
+    async def kafka_broker(self): pass
+
+class TestParametrized(UsesKafka):
+    @pytest.fixture(params=[1, 2])
+    def kafka_broker(self): pass
+
+class TestOverridden(UsesKafka):
+    @pytest.fixture
+    def kafka_broker(self):
+        with quorate.kafka_broker(settings={"delete.topic.enable": False}) as broker:
+            yield broker
+"""
+
+
+@pytest.mark.guard
+@pytest.mark.parametrize("plugin", [(), ("-p", "no:quorate")], ids=["plugin", "only-fixtures"])
+def test_kafka_works_beside_fixtures_named_kafka_broker(project, plugin):
+    (project / "test_names.py").write_text(NAMES)
+    said = run(project, "test_names.py", "-Wignore", *plugin, limit_s=SESSION_S).stdout
+    assert "7 passed, 1 error" in said and "ERROR test_names.py::TestOverridden" in said, said
+    assert "which delete.topic.enable=false forbids" in said
+    assert left(project) == []
+
+
+FIXED = """
+import pytest
+from confluent_kafka import Producer
+
+def send():
+    errors, producer = [], Producer({"bootstrap.servers": "localhost:PORT", "log_level": 0})
+    producer.produce("orders", "1", on_delivery=lambda error, _: errors.append(error))
+    producer.flush(60)
+    return errors[0] and errors[0].name()
+
+def test_without_a_fixture():
+    assert send() is None
+
+@pytest.mark.kafka_broker(settings={"num.partitions": 2})
+def test_other_cluster(kafka):
+    assert ":PORT" not in kafka.bootstrap
+
+@pytest.mark.bad_day
+def test_faults(kafka):
+    kafka.fail_next("Produce", "INVALID_RECORD")
+    assert send() == "INVALID_RECORD"
+    groups = map(str, range(1000))
+    at_first = next(each for each in groups if kafka._admin.describe(each).coordinator.id == 1)
+    with kafka.kill_coordinator(at_first):
+        assert send() is None
+"""
+
+
+def run_at_port(project, port, *arguments):
+    (project / "test_fixed.py").write_text(FIXED.replace("PORT", str(port)))
+    (project / "pytest.ini").write_text(f"[pytest]\nkafka_port = {port}")
+    return run(project, "test_fixed.py", *arguments, limit_s=SESSION_S)
+
+
+@pytest.mark.guard
+@pytest.mark.parametrize(("arguments", "count"), [((), 3), (("-n1", "-k", "without"), 1)])
+def test_a_fixed_port_leads_to_the_cluster_of_the_session(project, arguments, count):
+    done = run_at_port(project, free_ports.pick(1)[0], *arguments)
+    assert done.returncode == 0 and f"{count} passed" in done.stdout, done.stdout + done.stderr
+    assert left(project) == []
+
+
+@pytest.mark.parametrize("host", ["127.0.0.1", "::1"])
+def test_a_fixed_port_that_is_taken_ends_the_session(project, host):
+    if not system.is_own_address(host):
+        pytest.skip(f"this machine lacks {host}")
+    (port,) = free_ports.pick(1)
+    family = socket.AF_INET6 if ":" in host else socket.AF_INET
+    with socket.create_server((host, port), family=family):
+        done = run_at_port(project, port)
+    assert done.returncode == pytest.ExitCode.USAGE_ERROR
+    assert f"kafka_port: port {port} is in use on {host}" in done.stderr
+
+
+def test_a_fixed_port_is_refused_for_several_workers(project):
+    done = run_at_port(project, free_ports.pick(1)[0], "-n2")
+    assert done.returncode == pytest.ExitCode.USAGE_ERROR
+    assert "2 workers of xdist cannot share port" in done.stderr

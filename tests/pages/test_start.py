@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from raftlog import free_ports
 from tests.live.waiting import wait_for
 from tests.pages.cluster import DESK, checkout
 from tests.pages.machines import open_site
@@ -91,5 +92,5 @@ def test_getting_started(site):
 
 
 def test_the_fixture(site):
-    with reading("start/testing.md", site.machine(DESK)):
-        pass
+    with reading("start/testing.md", site.machine(DESK)) as page:
+        page.own["9092"] = str(free_ports.pick(1)[0])

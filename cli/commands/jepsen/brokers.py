@@ -15,8 +15,11 @@ from cli.shared_options import output_option
 @click.argument("count", type=click.IntRange(1, 9))
 @click.option("--secure", is_flag=True)
 @click.option("--fixture-settings", default="{}")
+@click.option("--fixture-port", default=0)
 @output_option
-def brokers(count: int, secure: bool, fixture_settings: str, output: str) -> None:
+def brokers(
+    count: int, secure: bool, fixture_settings: str, fixture_port: int, output: str
+) -> None:
     """Run brokers for the fixture `kafka`, which sends commands on standard input."""
     from cli.dev import temporary
     from jepsen.clients.client import Unsuitable
@@ -26,7 +29,9 @@ def brokers(count: int, secure: bool, fixture_settings: str, output: str) -> Non
     with temporary.locked_directory() as directory, ExitStack() as cleaning:
         cleaning.callback(shutil.rmtree, directory, ignore_errors=True)
         try:
-            fixture_brokers.main(directory, count, json.loads(fixture_settings), secure=secure)
+            fixture_brokers.main(
+                directory, count, json.loads(fixture_settings), secure=secure, port=fixture_port
+            )
         except Unsuitable:  # logs say why
             temporary.keep(directory)
             cleaning.pop_all()

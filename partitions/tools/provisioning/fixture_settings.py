@@ -11,7 +11,7 @@ from metadata.settings.loading import InvalidSettings, load_settings
 from partitions.tools.errors import SettingsRefused
 
 OWNED: Final = {
-    "the fixture chooses free ports: `kafka.bootstrap` has them": (
+    "the fixture chooses free ports: `kafka.bootstrap` has them, and `kafka_port` fixes one": (
         *("*listeners", "*.listener", "*listener.name*", "listener.security.protocol.map"),
     ),
     "the fixture forms the cluster: `bad_day(brokers=...)` sets its size": (

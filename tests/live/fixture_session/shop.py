@@ -6,12 +6,15 @@ Those named `test_times_out_*` fail. All others pass, in any order. The mark `sm
 from __future__ import annotations
 
 import asyncio
+import json
 import os
 import queue
 import signal
+import subprocess
+import sys
 import threading
 import time
-from contextlib import closing
+from contextlib import closing, nullcontext
 
 import pytest
 from confluent_kafka import Consumer, KafkaException, Producer
@@ -112,7 +115,7 @@ def is_audited(kafka, application):
 
 
 @small
-@times(18)
+@times(6)
 def test_plain(kafka, turn):
     is_fresh(kafka)
 
@@ -142,6 +145,64 @@ def test_forks(kafka, turn):
         while os.getppid() == parent:
             time.sleep(0.05)
         os._exit(0)
+
+
+# --- what outlives a test
+
+WORKER = """
+import json, sys
+from confluent_kafka import Consumer
+
+consumer = Consumer(json.loads(sys.argv[1]))
+consumer.subscribe(["audit"], on_assign=lambda *_: print("assigned", flush=True))
+consumer.consume(1_000_000, 60)
+"""
+
+
+@pytest.fixture(scope="session")
+def shared_producer(kafka_broker):
+    # From the start, it reacts to an unknown topic as it otherwise does after 30 s.
+    settings = {"topic.metadata.propagation.max.ms": 1, "enable.idempotence": True}
+    return Producer(kafka_broker.client_settings() | QUIET | settings)
+
+
+@bad_day
+@times(6)
+def test_shared_producer(kafka, shared_producer, turn):
+    errors = []
+
+    def pay():
+        shared_producer.produce("payments", "1", on_delivery=lambda error, _: errors.append(error))
+        assert shared_producer.flush(PATIENCE_S) == 0
+
+    pay()
+    with kafka.kill_leader("payments") if turn % 2 else nullcontext():
+        pay()
+    assert errors == [None, None]
+
+
+@times(4)
+def test_terminated_worker(kafka, application, turn):
+    settings = kafka.client_settings() | QUIET
+    admin = AdminClient(settings)
+    assert admin.describe_consumer_groups(["workers"])["workers"].result(PATIENCE_S).members == []
+    settings |= {"group.id": "workers", "group.protocol": "consumer" if turn % 2 else "classic"}
+    command = [sys.executable, "-c", WORKER, json.dumps(settings)]
+    with subprocess.Popen(command, stdout=subprocess.PIPE) as worker:
+        assert worker.stdout.readline() == b"assigned\n"
+        worker.terminate()
+
+
+@small
+@bad_day
+@times(2)
+def test_subtests(kafka, subtests, turn):
+    kafka.fail_next("Produce", "INVALID_RECORD", times=2)
+    errors = []
+    for number in range(2):
+        with subtests.test(number=number):
+            errors.append(send(kafka))
+    assert errors == ["INVALID_RECORD"] * 2
 
 
 # --- rebalances
@@ -296,7 +357,7 @@ def test_settings_with_faults(kafka, turn):
 @secure
 @times(4)
 def test_permissions(kafka, turn):
-    kafka.create_user("alice", produce="orders")
+    kafka.create_user("alice", produce="ord*")
     kafka.create_user("billing", consume=["orders"], groups=["billing"])
     assert send(kafka, user="alice") is None
     assert send(kafka, user="alice", topic="alice-orders") == "TOPIC_AUTHORIZATION_FAILED"
