@@ -72,7 +72,7 @@ def test_cancelled_calls_and_watches_log_nothing_on_asyncio(member: str, caplog)
                     task = asyncio.create_task(work(store))
                     for _ in range(round_trips):
                         await store.get("a")
-                    while task.cancel():  # also while it leaves its block
+                    while task.cancel():  # noqa: ASYNC110 - also while it leaves its block
                         await asyncio.sleep(0)
                     await asyncio.gather(task, return_exceptions=True)
 
