@@ -16,7 +16,7 @@ from importlib import import_module
 from pathlib import Path
 from traceback import walk_tb
 from types import ModuleType
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple, cast
 
 import pytest
 
@@ -243,8 +243,7 @@ def _named_broker(request: pytest.FixtureRequest) -> Kafka:
 def _faults(config: pytest.Config) -> Faults:
     if not config.pluginmanager.has_plugin(Faults.NAME):  # Only the fixtures were imported.
         config.pluginmanager.register(Faults(), Faults.NAME)
-    faults: Any = config.pluginmanager.get_plugin(Faults.NAME)
-    return faults
+    return cast("Faults", config.pluginmanager.get_plugin(Faults.NAME))
 
 
 def _setting(config: pytest.Config, name: str) -> Any:
