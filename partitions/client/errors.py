@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import Enum
 from typing import Final, TypeVar
 
@@ -28,6 +28,13 @@ UNDECIDED: Final = frozenset(
 )
 """After these error codes, a write may still take effect. That includes NOT_LEADER_OR_FOLLOWER,
 which a broker also returns when it has lost the leadership with the write already in its log."""
+WHY_CLOSED_AT_ONCE: Final = (
+    "a broker closes connections at once while its disk hangs, or at its limit of connections"
+)
+
+
+class ClosedAtOnce(ConnectionResetError):
+    """A broker has accepted a connection, and closed it before its first response."""
 
 
 class FailureStage(Enum):
@@ -55,6 +62,8 @@ class ClientError(Exception):
     """The error of each broker that was tried, if the request could go to any."""
     is_credential_rejected: bool = False
     """If this is set, the broker has checked the password, token or ticket, and rejected it."""
+    is_closed_at_once: bool = False
+    """If this is set, the broker has closed a new connection before its first response."""
 
     def __post_init__(self) -> None:
         if self.failure is FailureStage.SETTINGS:
@@ -89,10 +98,9 @@ class ClientError(Exception):
     ) -> ClientError:
         """Build the error for an exception that a connection to a broker has raised."""
         if isinstance(error, ClientError):
-            rejected = error.is_credential_rejected
-            return cls(
-                error.reason, error.failure, error.code, address, is_credential_rejected=rejected
-            )
+            return replace(error, address=address, unknown=False, causes=())
+        if isinstance(error, ClosedAtOnce):
+            return cls(str(error), failure, address=address, is_closed_at_once=True)
         if isinstance(error, wire.MalformedFrame):
             return cls(
                 f"its response cannot be read: {error}", FailureStage.NO_RESPONSE, address=address

@@ -18,6 +18,7 @@ from typing import Final
 from partitions import wire
 from partitions.client import Address, ClientConnection, ClientError, FailureStage
 from partitions.client.dialing import dial, left_s, resolve
+from partitions.client.errors import WHY_CLOSED_AT_ONCE, ClosedAtOnce
 from partitions.client.retry import READS
 from partitions.client.security import BlockingCaller, Security
 
@@ -128,7 +129,8 @@ class SocketConnection(ClientConnection):
                 try:
                     self._socket = tls.encrypted(self._socket, host, context)
                 except tls.TlsRefused as error:
-                    raise ClientError(str(error), FailureStage.SETTINGS) from error
+                    at_once = isinstance(error.__cause__, tls.CLOSED)
+                    raise _wrong_settings(str(error), is_closed_at_once=at_once) from error
         except TimeoutError as error:
             raise _no_response(timeout_s) from error
         finally:
@@ -164,10 +166,11 @@ class SocketConnection(ClientConnection):
             closed = isinstance(error, tls.CLOSED)
             if isinstance(error, ssl.SSLError) and not closed and not self._has_responded:
                 return ClientError(tls.advice(error), FailureStage.SETTINGS)
-        if not self._network.doubts_settings or (isinstance(error, OSError) and not closed):
-            return error
         found = "the connection was closed without a response" if closed else str(error)
-        return ClientError(f"{found}{security.why_closed()}", FailureStage.SETTINGS)
+        at_once = closed and not self._has_responded
+        if not self._network.doubts_settings or (isinstance(error, OSError) and not closed):
+            return ClosedAtOnce(f"{found}; {WHY_CLOSED_AT_ONCE}") if at_once else error
+        return _wrong_settings(f"{found}{security.why_closed()}", is_closed_at_once=at_once)
 
     def close(self) -> None:
         """Close the connection at once. The broker may still execute requests that were sent."""
@@ -179,6 +182,12 @@ class SocketConnection(ClientConnection):
 
     def _free(self, ended: socket.socket) -> None:
         ended.close()
+
+
+def _wrong_settings(reason: str, *, is_closed_at_once: bool) -> ClientError:
+    if is_closed_at_once:
+        reason += f"; otherwise, {WHY_CLOSED_AT_ONCE}"
+    return ClientError(reason, FailureStage.SETTINGS, is_closed_at_once=is_closed_at_once)
 
 
 def _no_response(timeout_s: float) -> ClientError:

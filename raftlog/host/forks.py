@@ -48,6 +48,16 @@ def keep_from_children(descriptor: D) -> D:
     return descriptor
 
 
+def kept_sockets() -> list[socket.socket]:
+    """Return the registered TCP sockets. Any thread may call this; it gets none if another thread
+    registers one at that moment."""
+    try:
+        sockets = [each for each in _kept if isinstance(each, socket.socket)]
+    except RuntimeError:
+        return []
+    return [each for each in sockets if each.family in (socket.AF_INET, socket.AF_INET6)]
+
+
 def _before() -> None:
     if _kept:
         with suppress(OSError):  # without descriptors the parent cannot wait

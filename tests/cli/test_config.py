@@ -157,3 +157,4 @@ def test_a_server_that_does_not_know_the_request(quorate: Runner, rude: str) -> 
     result = quorate("config", "list", "--topic", "t", "-b", rude)
     assert result.code == ExitCode.FAILED
     assert "the connection was closed without a response" in result.err
+    assert "disk hangs" in result.err and "limit of connections" in result.err

@@ -39,6 +39,7 @@ from partitions.ops.sources import ConnectionStatistics, Sources
 from partitions.replicas.redundancy import StopRisk
 from partitions.server.host.admin import AdminPort
 from partitions.server.host.authentication_threads import run_checks
+from partitions.server.host.blocked_loop import BlockedLoopWatch
 from partitions.server.host.compaction import CompactionProcesses
 from partitions.server.host.connections import ConnectionLimits, ServerConnections
 from partitions.server.host.descriptors import Descriptors
@@ -233,6 +234,7 @@ class _Process:
                     connections_max=descriptors.budget.store_clients,
                 )
                 nursery.start_soon(once_open, broker.store_copy, serve)
+                nursery.start_soon(_blocked_loop_watch(broker, sockets).run)
                 broker.start()
                 notifier.watch(reactor, lambda: broker.watchdog.is_stuck)
                 nursery.start_soon(_listen_when_ready, broker, reactor, mesh, listeners, notifier)
@@ -394,6 +396,14 @@ def _watch_loop(broker: Broker, watch: LoopWatch) -> None:
     watch.start()
     broker.slowness.start(watch.long_pauses)
     poller.current().wait_directly(watch)
+
+
+def _blocked_loop_watch(broker: Broker, sockets: _Sockets) -> BlockedLoopWatch:
+    return BlockedLoopWatch(
+        [*sockets.clients.values(), *filter(None, (sockets.store, sockets.etcd))],
+        progress=lambda: broker.engine.turns,
+        has_peers=lambda: len(broker.metadata.image.brokers) > 1,
+    )
 
 
 def _admin_port(

@@ -100,6 +100,8 @@ class BrokerView:
     """
     cut_off: Mapping[int, Sequence[str]] = field(default_factory=dict)
     """The brokers that nobody lists, but that run and report broken links, with those warnings."""
+    closing: frozenset[int] = frozenset()
+    """The brokers that nobody lists, and that close connections at once."""
 
 
 Found = Mapping[Address, BrokerView | ClientError]
@@ -149,7 +151,15 @@ async def ask_brokers(
             asked = {n: ask(at, _describe_health, PROBE_S) for n, at in [*there.items()][:left]}
             said = await client.gather(asked)
             cut_off = {n: texts for n in said if (texts := _broken_links(n, said[n]))}
-            found[address] = replace(view, registered=registered, cut_off=cut_off)
+            ends = {n: said.get(n) or found.get(at) for n, at in registered.items() if n in gone}
+            closing = frozenset(
+                [
+                    n
+                    for n, end in ends.items()
+                    if isinstance(end, ClientError) and end.is_closed_at_once
+                ]
+            )
+            found[address] = replace(view, registered=registered, cut_off=cut_off, closing=closing)
     return found
 
 

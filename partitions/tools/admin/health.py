@@ -11,6 +11,7 @@ from metadata.input.partition_names import HIDDEN, in_order, some_of
 from partitions import wire
 from partitions.client import ClientError
 from partitions.client.cluster import QUORUM_TOPIC, STORE_TOPIC
+from partitions.client.errors import WHY_CLOSED_AT_ONCE
 from partitions.tools.admin import store
 from partitions.tools.admin.broker_views import TELLS_LAG, TELLS_OUTAGES, BrokerView, Found
 from partitions.tools.admin.connecting import told
@@ -114,7 +115,10 @@ def summarize(found: Found) -> ClusterStatus:
     rows = [_row(node, brokers[node], found, main, partitions) for node in sorted(brokers)]
     gone = _gone(brokers, voters, partitions)
     cut_off = {n: texts for view in _all(found) for n, texts in view.cut_off.items()}
-    rows += [_absent(node, partitions, is_running=node in cut_off) for node in gone]
+    closes = f"down, but its port is open; {WHY_CLOSED_AT_ONCE}"
+    why = {node: closes for view in _all(found) for node in view.closing}
+    why |= dict.fromkeys(cut_off, "running, but cut off from the other brokers")
+    rows += [_absent(node, partitions, why.get(node)) for node in gone]
     rows += [_unknown(address) for address in _nobodys(found, brokers, gone)]
     leaderless = _leaderless(main, rows, partitions)
     for row in rows:
@@ -372,13 +376,13 @@ def _gone(
     return sorted(holders.union(voters or ()) - set(brokers))
 
 
-def _absent(node: int, partitions: Partitions, *, is_running: bool) -> BrokerStatus:
+def _absent(node: int, partitions: Partitions, reason: str | None) -> BrokerStatus:
     replicas = sum(node in p.replica_nodes for _, p in partitions)
     down = "down" if replicas else "down, or never started"
     return {
         **_unknown(None),
         "id": node,
-        "reason": "running, but cut off from the other brokers" if is_running else down,
+        "reason": reason or down,
         "leads": sum(p.leader_id == node for _, p in partitions),
         "replicas": replicas,
     }

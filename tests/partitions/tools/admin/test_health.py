@@ -93,6 +93,12 @@ def test_a_fenced_broker_among_the_bootstrap_addresses_is_named_once(quorate, si
     ]
 
 
+def test_a_fenced_broker_that_closes_connections_gets_both_likely_causes() -> None:
+    view = replace(WELL, brokers={1: AT[1], 2: AT[2]}, closing=frozenset({3}))
+    reason = summarize({AT[1]: view, AT[2]: view})["brokers"][2]["reason"]
+    assert "disk hangs" in reason and "limit of connections" in reason
+
+
 def test_an_address_that_nobody_advertises_explains_a_broker_out_of_reach() -> None:
     """The usual mistake of a first cluster; a name for a broker that is reached is none."""
     other = Address("other", 9003)
