@@ -129,12 +129,13 @@ class Rpc:
         answer: CborSchema = ANYTHING,
         *,
         expires_here: bool = False,
+        send: Send | None = None,
     ) -> None:
         """Send a call to `node`. `on_answer` is called once: with the answer, or with UNREACHABLE
         after `timeout_us`.
 
         `answer` is the schema of the answer's value. A call to this node itself cannot be lost, so
-        it only times out if `expires_here` is set.
+        it only times out if `expires_here` is set. `send` replaces the usual way to send it.
         """
         if node == self._me.node:
             self._call_here(operation, arguments, on_answer, answer, timeout_us * expires_here)
@@ -153,7 +154,7 @@ class Rpc:
         due = self._reactor.now_us() + timeout_us
         timer = self._reactor.call_at(due, lambda: self._expire(number))
         self._open[number] = _Call(node, operation, answer, on_answer, timer)
-        self._send(node, [bytes([REQUEST]), body])
+        (send or self._send)(node, [bytes([REQUEST]), body])
 
     def _call_here(
         self, operation: str, arguments: Any, on_answer: OnAnswer, kind: CborSchema, timeout_us: int

@@ -30,6 +30,7 @@ class HealthCause(Enum):
     IDLE_DELAY = "delay_without_waiting_room"
     DUPLICATE_NODE = "duplicate_node_id"
     BROKER_SLOW = "broker_slow"
+    DRAINING = "draining"
     BROKEN_LINK = "broken_link"
     DISK = "disk_hangs"
     DISK_BEHIND = "disk_behind"

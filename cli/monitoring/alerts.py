@@ -63,7 +63,7 @@ _JOB: Final = "{{ $labels.job }}"
 _SOON_S: Final = int(EXPIRES_SOON.total_seconds())
 _LAG: Final = 'max by (job, group) (quorate_group_lag_records{group!=""})'
 _WITH_OWN_ALERT: Final = (
-    f"{OUTAGES}|broker_slow|certificate_expires|disk_full|waiting_room_keeps_records"
+    f"{OUTAGES}|broker_slow|certificate_expires|disk_full|draining|waiting_room_keeps_records"
 )
 _PLACE: Final = "job, group, topic, partition"
 

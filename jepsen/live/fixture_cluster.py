@@ -115,6 +115,8 @@ class Brokers(Quorate):
             "wal.part.bytes": WAL_SEGMENT_BYTES,
             # Leaderships that return to a restarted broker would be a failover in a later test.
             "auto.leader.rebalance.enable": False,
+            # One test's faults would keep a broker from leading in the next ones.
+            "broker.drain.automatic.enable": False,
             **(security.broker_settings(self._keys, node) if self._keys else {}),
             **self._of_test,
         }

@@ -147,6 +147,7 @@ MEANINGS: Final = {
     "unreplicated-write": "an entry was committed that no majority of the voters has",
     "stranded-store": "the store did not follow the voters of the metadata quorum",
     "two-may-stop": "the hooks of two containers were both told that they may stop",
+    "flapping-leaders": "leaderships kept moving during one fault, or moved where nobody gained",
     "unavailable-majority": "a partition took no write although most of its replicas were healthy",
     "unbounded-wal": "the files of a write-ahead log grew beyond its bound",
     "unreadable-replica": "a replica returned nothing below its high watermark",

@@ -89,6 +89,8 @@ HISTORIES: Final = {"restore": 1, "clone": 1, "staging": levels.TIERED_STORAGE}
 and a second cluster beside the original (`staging`). Each maps to the cluster feature level that it
 needs. They are chosen with a separate random generator, so they do not affect a seed's other
 choices."""
+SICK_BROKERS: Final = "sick-brokers"
+"""The activity that starves brokers, or drops their large packets, in a cluster of its own."""
 GROUP_STORIES: Final = ("full-disks", "deletions")
 """Activities that test groups on full disks, and deletions under open transactions."""
 DEAD_LETTER_TOPICS: Final[Mapping[str, dict[str, str]]] = {
@@ -190,6 +192,8 @@ def draw(seed: int) -> Draw:
     histories = [name for name in HISTORIES if apart.random() < 0.25 and HISTORIES[name] <= level]
     for_groups = Random(f"{NAME}/{seed}/groups")
     activities += tuple(name for name in GROUP_STORIES if for_groups.random() < 0.25)
+    if Random(f"{NAME}/{seed}/sickness").random() < 0.2:
+        activities += (SICK_BROKERS,)
     return Draw(
         workload=random.choice(MAIN_WORKLOADS),
         sides=some(SIDE_WORKLOADS, 0.2),

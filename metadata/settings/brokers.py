@@ -617,6 +617,13 @@ LIVENESS: tuple[ConfigDef, ...] = (
         side_effects=True,
     ),
     ConfigDef(
+        "broker.drain.automatic.enable",
+        boolean(default=True),
+        "Hand over the broker's leaderships while its process is starved, or its appends reach no "
+        "follower. A full, slow or hanging disk drains the broker whatever this says.",
+        kafka=False,
+    ),
+    ConfigDef(
         "broker.heartbeat.interval.ms",
         int32(2000, low=1),
         "How often a broker sends a heartbeat to the controller.",

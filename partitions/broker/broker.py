@@ -63,19 +63,24 @@ from partitions.ops.warnings import (
     of_delay_topic_contents,
     of_delay_topics,
     of_disk,
+    of_draining,
     of_idle_delays,
     of_links,
+    of_lost_appends,
     of_moves,
     of_refusals,
     of_share_groups,
     of_space,
     of_two_replicas,
 )
+from partitions.replicas.automatic_drain import AutomaticDrain
 from partitions.replicas.broken_links import LinkWatch
 from partitions.replicas.compaction import Compactor
 from partitions.replicas.disk_reports import own_disk, serve_disk_reports
+from partitions.replicas.drain_reasons import DrainReason
 from partitions.replicas.draining import Draining
 from partitions.replicas.isr import IsrTracker
+from partitions.replicas.lost_appends import LostAppends
 from partitions.replicas.manager import ReplicaManager
 from partitions.replicas.reassignment import Reassignments
 from partitions.replicas.replica import PartitionReplica
@@ -293,21 +298,37 @@ class Broker:
         self.certificates: Callable[[], list[CertificateExpiry]] = list
         """The process that runs the broker sets this to a function that returns when the
         certificates of the broker's TLS ports expire."""
-        self.slowness = SlowBroker(reactor, me.node)
+        self._make_watches(host.transport)
+        self._set_hooks()
+        self._recover(fs, properties, recovered)
+
+    def _make_watches(self, transport: Peers) -> None:
+        """Build what watches this process, its links and the clocks."""
+        engine, rpc, brokers = self.engine, self.rpc, lambda: self.metadata.image.brokers
+        self.slowness = SlowBroker(engine.reactor, self.me.node)
         self._links = LinkWatch(
             engine=engine,
             rpc=rpc,
-            brokers=lambda: image().brokers,
-            dial_failure=host.transport.dial_failure,
-            refuses=host.transport.refuses,
+            brokers=brokers,
+            dial_failure=transport.dial_failure,
+            refuses=transport.refuses,
+        )
+        self._appends = LostAppends(engine=engine, rpc=rpc, brokers=brokers)
+        self.automatic_drain = AutomaticDrain(
+            engine=engine,
+            rpc=rpc,
+            disk=self.slow_disk,
+            process=self.slowness,
+            appends=self._appends,
+            brokers=brokers,
+            is_enabled=self._settings.switch("broker.drain.automatic.enable"),
+            changed=self._drain_if_wanted,
         )
         self._clocks = ClockWatch(
-            reactor=reactor,
+            reactor=engine.reactor,
             rpc=rpc,
-            brokers=lambda: image().brokers if self.control.is_controller() else (),
+            brokers=lambda: self._image().brokers if self.control.is_controller() else (),
         )
-        self._set_hooks()
-        self._recover(fs, properties, recovered)
 
     def _set_hooks(self) -> None:
         """Connect each component to those that were built after it, before any Raft group runs.
@@ -321,6 +342,7 @@ class Broker:
         engine.reachability.drains = draining.drains
         self.metadata.on_applied = self.control.members.answer_waiting
         draining.on_undrained = manager.preferred.undrained
+        draining.unwell = self.slow_disk.unwell = self.automatic_drain.suspects
         manager.on_assignment = self._reassignments.update
         manager.on_delay_replica = self.delay_partitions.open
         manager.files.tables.on_damage = self.upkeep.tables.repair
@@ -412,6 +434,7 @@ class Broker:
         self._isr.start()
         self._links.start()
         self._clocks.start()
+        self.automatic_drain.start()
         self.watchdog.start()
         self._check_stranded_later()
 
@@ -480,6 +503,8 @@ class Broker:
             *of_refusals(self.identities.refusals()),
             *self.slowness.warnings(),
             *of_links(node, self._links.broken()),
+            *of_lost_appends(node, self._appends.peers()),
+            *of_draining(node, self.draining.reasons, self.automatic_drain.wait_us),
             *of_disk(
                 node, hangs=self.slow_disk.hangs, is_behind=self.engine.write_back.is_held_back
             ),
@@ -519,8 +544,10 @@ class Broker:
         is_blocked = backlog.is_full or (backlog.is_stuck and backlog.is_behind)
         spares_groups = not (is_blocked or self.manager.disk.stops_coordinators)
         refusing = (x for x in replicas if not (spares_groups and x.topic in INTERNAL_TOPICS))
+        stuck = [group.id for group in self._appends.blocked()]
         return [
             *outages.of_storage(self.me.node, refusing, is_low=is_low, is_blocked=is_blocked),
+            *outages.of_blocked(self.me.node, stuck, self.manager.replicas),
             *outages.of_minimums(replicas, self._isr),
             *(outages.of_coordinators(image, self.live.integer) if self.registered else ()),
             *outages.of_listeners(image),
@@ -534,11 +561,20 @@ class Broker:
         self._drain_if_wanted()
 
     def _drain_if_wanted(self) -> None:
-        """Start or stop handing all of this broker's leaderships to other brokers. It hands them
-        over if an operator has set `broker.drain.enable`, if its disk is nearly full or slow, or if
-        it cannot serve clients because it has reached no controller."""
-        wanted = self.live.switch("broker.drain.enable") or self.slow_disk.hands_over
-        self.draining.want(wanted or self.manager.disk_nearly_full or self._is_stranded)
+        """Tell `Draining` which reasons to hand over this broker's leaderships apply now."""
+        disk, automatic = self.slow_disk, self.automatic_drain.reason
+        applies = {
+            DrainReason.REQUESTED: self.live.switch("broker.drain.enable"),
+            DrainReason.DISK_FULL: self.manager.disk_nearly_full,
+            DrainReason.DISK_HANGS: disk.hangs,
+            DrainReason.DISK_SLOW: disk.hands_over and not disk.hangs,
+            DrainReason.NO_CONTROLLER: self._is_stranded,
+            DrainReason.STARVED: automatic is DrainReason.STARVED,
+            DrainReason.APPENDS_LOST: automatic is DrainReason.APPENDS_LOST,
+        }
+        # New reasons come first, so that the draining does not stop between two reasons.
+        for reason in sorted(applies, key=lambda each: not applies[each]):
+            self.draining.want(applies[reason], reason)
 
     def _sync_limit_us(self) -> int:
         return self.live.integer("log.dirs.sync.ms.max") * 1000

@@ -8,6 +8,7 @@ from partitions.broker.broker import Broker
 from partitions.ops.health import ReadinessFacts
 from partitions.ops.requests import RequestCounters
 from partitions.ops.sources import ConnectionStatistics, Sources
+from partitions.replicas.drain_reasons import STAYS_READY
 from raftlog.metrics.pauses import PauseStatistics
 
 
@@ -59,7 +60,7 @@ def facts_of(broker: Broker) -> ReadinessFacts:
         broker.connected_controller,
         tuple([f"{each.topic}-{each.partition}" for each in broker.manager.offline.values()]),
         len(broker.manager.postponed),
-        broker.draining.active,
+        tuple([each.value for each in broker.draining.reasons if each not in STAYS_READY]),
         broker.manager.disk_nearly_full,
         broker.watchdog.is_stuck,
     )

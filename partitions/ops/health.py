@@ -17,7 +17,8 @@ class ReadinessFacts(NamedTuple):
     """The broker's offline replicas, each as `topic-partition`."""
     postponed: int
     """The number of new replicas whose creation waits for disk space."""
-    draining: bool
+    draining: tuple[str, ...]
+    """Those of the broker's reasons to drain that make it unready."""
     disk_nearly_full: bool
     engine_stuck: bool
     """True if the Raft engine makes no progress although the event loop runs. The process is then
@@ -57,9 +58,7 @@ def readiness(facts: ReadinessFacts) -> Readiness:
     if facts.engine_stuck:
         reasons.append("the engine is stuck, and the process is about to exit")
     if facts.draining:
-        reasons.append(
-            "the broker is draining: it is stopping, was drained, or its disk is full or slow"
-        )
+        reasons.append(f"the broker is draining: {'; '.join(facts.draining)}")
     if not facts.registered:
         reasons.append("the broker is not registered with the controller, or is fenced")
     if facts.controller is None:

@@ -5,7 +5,7 @@ The findings come from the broker's state alone; no test record is written.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
 
 from metadata.cluster.image import MetadataImage
 from partitions.health_causes import HealthCause, HealthWarning, of_partitions
@@ -49,6 +49,18 @@ def of_storage(
     if others := [each for each in led if each.topic not in INTERNAL_TOPICS]:
         text = f"broker {node} refuses writes because of its disk"
         yield of_partitions(HealthCause.WRITES_REFUSED, text, _topic_partitions(others))
+
+
+def of_blocked(
+    node: int, groups: Iterable[int], replicas: Mapping[int, PartitionReplica]
+) -> Iterator[HealthWarning]:
+    """Warn about the Raft `groups` that broker `node` leads, although its appends do not arrive."""
+    text = f"writes fail because the appends of broker {node} do not arrive"
+    blocked = sorted(groups)
+    if partitions := [replicas[group] for group in blocked if group in replicas]:
+        yield of_partitions(HealthCause.WRITES_REFUSED, text, _topic_partitions(partitions))
+    if len(partitions) < len(blocked):
+        yield HealthWarning(HealthCause.WRITES_REFUSED, f"{text}: the metadata quorum or the store")
 
 
 def of_minimums(replicas: Iterable[PartitionReplica], isr: Isr) -> Iterator[HealthWarning]:

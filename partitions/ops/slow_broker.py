@@ -20,6 +20,11 @@ log = structlog.get_logger()
 SLOW_US: Final = 15_000_000
 """A broker is slow while long pauses fill this much of the last minute."""
 LOOK_US: Final = 5_000_000
+STOPS_MIN: Final = 3
+RECENT_US: Final = 5_000_000
+"""Pauses go on if there were `STOPS_MIN` in the last minute, and one has ended this recently."""
+SUSPECT_US: Final = 30_000_000
+"""A broker counts as suspect for this long after repeated pauses."""
 
 
 class SlowBroker:
@@ -42,6 +47,18 @@ class SlowBroker:
         if pauses.total_us >= SLOW_US:
             yield HealthWarning(HealthCause.BROKER_SLOW, f"broker {self._node} is {_slow(pauses)}")
 
+    def is_starved(self) -> bool:
+        """Return whether the broker is slow because it was not running, and its pauses go on."""
+        pauses = self._pauses()
+        goes_on = pauses.stops >= STOPS_MIN and pauses.since_stop_us < RECENT_US
+        return goes_on and pauses.total_us >= SLOW_US and _was_not_running(pauses)
+
+    def is_suspect(self) -> bool:
+        """Return whether the broker is a third of the way to being starved, or lately was."""
+        pauses = self._pauses()
+        goes_on = pauses.stops > 1 and pauses.since_stop_us < SUSPECT_US
+        return goes_on and 3 * pauses.total_us >= SLOW_US
+
     def _look(self) -> None:
         self._task.after(LOOK_US)
         pauses = self._pauses()
@@ -53,9 +70,13 @@ class SlowBroker:
         self._was_slow = is_slow
 
 
+def _was_not_running(pauses: LongPauses) -> bool:
+    return 2 * pauses.processor_us < pauses.total_us
+
+
 def _slow(pauses: LongPauses) -> str:
     cause = "it was computing, so move partitions away, or set quotas"
-    if 2 * pauses.processor_us < pauses.total_us:
+    if _was_not_running(pauses):
         cause = "it was not running, so check CPU limits, swap, the disk and the machine's load"
     return (
         f"slow: pauses of over {LONG_US / 1e6:g} s filled {pauses.total_us // 1_000_000} s of the "

@@ -19,6 +19,7 @@ from partitions.coordinators.groups.share.state_records import ShareKey
 from partitions.coordinators.runtime.coordinator import CoordinatorState
 from partitions.health_causes import HealthCause, HealthWarning, two_replicas_text
 from partitions.ops.health import CertificateExpiry
+from partitions.replicas.drain_reasons import STAYS_READY, DrainReason
 from raftlog.engine.network.certificates import EXPIRES_SOON
 from raftlog.engine.network.refusals import PeerRefusal
 
@@ -83,6 +84,29 @@ def of_links(node: int, errors: Mapping[int, str]) -> Iterator[HealthWarning]:
     for peer, error in sorted(errors.items()):
         text = f"broker {node} cannot connect to broker {peer} ({error})"
         yield HealthWarning(HealthCause.BROKEN_LINK, text)
+
+
+def of_lost_appends(node: int, peers: Iterable[int]) -> Iterator[HealthWarning]:
+    """Warn about the `peers` that get the heartbeats of broker `node`, but not its appends."""
+    for peer in peers:
+        yield HealthWarning(
+            HealthCause.BROKEN_LINK,
+            f"broker {node}: its link to broker {peer} carries heartbeats, but no appends; check "
+            "whether it drops large packets (MTU)",
+        )
+
+
+def of_draining(node: int, reasons: Iterable[DrainReason], wait_us: int) -> Iterator[HealthWarning]:
+    """Say why broker `node` hands over its leaderships. `wait_us` is that of `AutomaticDrain`.
+
+    A full or hanging disk is skipped, because it has a warning of its own.
+    """
+    for reason in reasons:
+        text = f"broker {node} is draining: {reason.value}"
+        if reason in STAYS_READY:
+            text += f"; it leads again once that has been over for {wait_us // 60_000_000} min"
+        if reason not in (DrainReason.DISK_FULL, DrainReason.DISK_HANGS):
+            yield HealthWarning(HealthCause.DRAINING, text)
 
 
 def of_disk(node: int, *, hangs: bool, is_behind: bool) -> Iterator[HealthWarning]:

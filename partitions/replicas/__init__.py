@@ -21,7 +21,8 @@ Moving leaderships:
 - `preferred_leaders` returns leaderships after failures, and `draining` hands all of them over, as
   before a shutdown. Both work in batches, through `transfer_turns`.
 - `leadership_transfers` moves single leaderships on request, and `slow_disk` starts draining when
-  the disk is slow.
+  the disk is slow. `automatic_drain` does so for a starved process and for `lost_appends`.
+  `drain_reasons` lists all reasons.
 
 Judging replicas:
 

@@ -1,7 +1,7 @@
 """Drains a broker: hands over all its leaderships.
 
-A broker drains before a shutdown, at an operator's request, or when its disk is nearly full or
-slow. It notifies its peers, and gets no leaderships: neither from another draining broker, nor by a
+A broker drains before a shutdown, at an operator's request, or for another `DrainReason`.
+It notifies its peers, and gets no leaderships: neither from another draining broker, nor by a
 rebalance or an administrator. If it is elected anyway, because no other replica could be, it hands
 over as soon as another one can lead. It continues to follow and to vote, so no partition loses a
 replica. Only a leader that can take no writes hands over to a draining broker that can.
@@ -19,6 +19,7 @@ from collections.abc import Callable, Sequence
 import structlog
 
 from metadata.rpc import Rpc
+from partitions.replicas.drain_reasons import NEEDS_HEALTHY_SUCCESSOR, DrainReason
 from partitions.replicas.preferred_leaders import clients_away_us, obstacle
 from partitions.replicas.status_notices import StatusNotices
 from partitions.replicas.transfer_turns import TransferTurns
@@ -75,7 +76,7 @@ class Draining:
         self._me = me
         self._peers: set[int] = set()
         self._connected: set[int] = set()
-        self._wanted = False
+        self._reasons: set[DrainReason] = set()
         self._left: Callable[[], None] | None = None
         """During a shutdown, this callback runs when the broker has no more leaderships that it
         could transfer to other brokers. At other times it is None."""
@@ -88,12 +89,19 @@ class Draining:
         self._due_us = self._search_us = 0
         self.on_undrained: Callable[[ReplicaId], None] = lambda replica: None
         """Called with each peer that stops draining."""
+        self.unwell: Callable[[], set[int]] = set
+        """Returns the peers that may soon have to hand over their own leaderships."""
         rpc.listen(TOPIC, BOOL, self._notified)
 
     @property
     def active(self) -> bool:
         """Is this broker draining?"""
-        return self._wanted or self._left is not None
+        return bool(self._reasons)
+
+    @property
+    def reasons(self) -> list[DrainReason]:
+        """Why this broker is draining; empty if it is not."""
+        return [reason for reason in DrainReason if reason in self._reasons]
 
     @property
     def leads(self) -> int:
@@ -132,18 +140,26 @@ class Draining:
 
     # --- this broker
 
-    def want(self, wanted: bool) -> None:
-        """Start or stop draining."""
-        before, self._wanted = self.active, wanted
+    def want(self, wanted: bool, reason: DrainReason = DrainReason.REQUESTED) -> None:
+        """Add or remove one reason to drain. The broker drains while it has any."""
+        if wanted == (reason in self._reasons):
+            return
+        before = self.active
+        self._reasons ^= {reason}
+        if self.active:
+            why = "; ".join([each.value for each in self.reasons])
+            log.info("draining", reason=why, leads=self.leads)
+        else:
+            log.info("draining stopped", leads=self.leads)
         self._changed(before)
 
     def leave(self, done: Callable[[], None]) -> None:
         """Drain before a shutdown. `done` runs, possibly at once, when no other replica can take
         over any of the remaining leaderships, now or after catching up. The caller limits the
         wait."""
-        before, self._left = self.active, done
+        self._left = done
         self._statuses.stop()
-        self._changed(before)
+        self.want(True, DrainReason.STOPPING)
         self._task.run()
 
     def _changed(self, before: bool) -> None:
@@ -153,7 +169,6 @@ class Draining:
         self._search_us = 0
         for node in sorted(self._connected):
             self._rpc.notify(node, TOPIC, self.active)
-        log.info("draining" if self.active else "draining stopped", leads=self.leads)
         if self.active:
             self._task.run()
 
@@ -172,7 +187,7 @@ class Draining:
             return
         moving = self._move()
         if self._left is not None and not moving and not self._may_catch_up():
-            done, self._left = self._left, _nothing
+            done, self._left = self._left, None
             done()
         self._check_after(CATCH_UP_US)
 
@@ -251,6 +266,9 @@ class Draining:
             for voter in self._electors(group)
             if voter != self._me and (own != WELL or self._backoff.allows(voter))
         ]
+        if self._reasons <= NEEDS_HEALTHY_SUCCESSOR:
+            unwell = self.unwell()
+            others = [voter for voter in others if voter.node not in unwell]
         able = [v for v in others if obstacle(self._engine, group, v, LAG_ENTRIES_MAX) is None]
         if not able and own.refuses_clients and group.id != METADATA_GROUP:
             able = [
@@ -271,9 +289,3 @@ class Draining:
         if chosen is not None:
             self._loads[chosen] = self._loads.get(chosen, 0) + 1
         return chosen
-
-
-def _nothing() -> None:
-    """Do nothing. During a shutdown, this replaces the callback that reports that all leaderships
-    are handed over, once that has run: the broker only keeps handing over leaderships while some
-    callback is set."""

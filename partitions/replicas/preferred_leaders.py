@@ -285,7 +285,7 @@ def obstacle(
     if flaw is not None and flaw is not Flaw.BEHIND:
         return str(flaw.value)
     if engine.reachability.drains(target.node) and not may_drain:
-        return "it is draining: it is stopping, was drained, or its disk is full or slow"
+        return "it is draining: `quorate cluster health` says why"
     if flaw is not None:
         progress = group.node.progress.get(target)
         return f"it is {group.node.last_index - (progress.match if progress else 0)} entries behind"

@@ -2,8 +2,8 @@
 
 A leader whose write-ahead log syncs slowly delays every producer; as a follower it delays none,
 because a majority is enough. Every second, the average of the last syncs is compared with a limit
-(`log.dirs.sync.ms.max`). At most half of the brokers hand over for this reason: if most disks are
-slow, nobody gains.
+(`log.dirs.sync.ms.max`). At most half of the brokers hand over for this reason and those of
+`automatic_drain` together: if most are slow, nobody gains.
 
 A sync that has not returned counts from its start. After some seconds the disk *stalls*, and its
 broker is not counted on for elections. After ten it *hangs*: the broker drains, until a sync is
@@ -126,6 +126,8 @@ class SlowDisk:
         they grew or nothing waited."""
         self.hands_over = False
         """Whether the disk is so slow that other brokers should take the leaderships."""
+        self.unwell: Callable[[], set[int]] = self.suspects
+        """Returns the peers that count towards the half of the brokers that may hand over."""
         self._task = PeriodicTask(reactor, "slow disk", self._run_once)
         rpc.listen(TOPIC, ANYTHING, self._heard)
 
@@ -135,6 +137,10 @@ class SlowDisk:
 
     def _is_suspect(self, node: int) -> bool:
         return self._reactor.now_us() - self._heard_us.get(node, -HEARD_US) < HEARD_US
+
+    def suspects(self) -> set[int]:
+        """Return the connected peers that report slow syncs."""
+        return set(filter(self._is_suspect, self._engine.reachability.connected_nodes()))
 
     @property
     def hangs(self) -> bool:
@@ -161,11 +167,11 @@ class SlowDisk:
         now, connected = self._reactor.now_us(), self._engine.reachability.connected_nodes()
         watch, hung, waiting_us = self._watch, self.hangs, self._waiting_us(now)
         is_slow = watch.check(now, self._engine.sync_us, self._limit_us(), waiting_us)
-        others = sum(map(self._is_suspect, connected))
+        others = len(self.unwell())
         if watch.is_suspect:
             for node in connected:
                 self._rpc.notify(node, TOPIC, watch.stalls)
-        if (watch.is_suspect or others) and not waiting_us:
+        if (watch.is_suspect or self.suspects()) and not waiting_us:
             self._engine.probe_disk()
         if watch.hangs is not hung:
             self._engine.write_back.backlog.set_stuck(watch.hangs)

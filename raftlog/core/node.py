@@ -318,6 +318,19 @@ class Node:
             replica.become_follower(RoleEvent.HIGHER_TERM, replica.term + 1, None)
             self.leader_lost(now_us, first=True)
 
+    def step_down(self, now_us: int) -> None:
+        """Stop leading, if this replica leads, and give the others five election timeouts to elect.
+
+        Its log is the longest, so it would win again if it campaigned as early as they do.
+        """
+        replica = self._replica
+        replica.now_us = max(replica.now_us, now_us)
+        if replica.role is Role.LEADER:
+            replica.become_follower(RoleEvent.QUORUM_LOST, replica.term, None)
+            state = replica.state
+            assert type(state) is Follower
+            state.since_us += 5 * replica.timing.election_max_us
+
     # -- requests
 
     def propose(self, kind: EntryKind, span: int, payload: bytes) -> Entry:

@@ -278,6 +278,11 @@ class Group:
         self.node.renew_term(now_us)
         self.mark_dirty()
 
+    def step_down(self, now_us: int) -> None:
+        """Stop leading without a successor, and let the other voters elect one."""
+        self.node.step_down(now_us)
+        self.mark_dirty()
+
     def campaign(self, now_us: int) -> None:
         """Make this replica treat its leader as lost, and start an election at once. This has an
         effect only on a follower."""

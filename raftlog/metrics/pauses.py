@@ -18,6 +18,10 @@ class LongPauses(NamedTuple):
 
     total_us: int = 0
     processor_us: int = 0
+    stops: int = 0
+    """The number of these pauses in which the loop was mostly not running."""
+    since_stop_us: int = 0
+    """The time since the last of those has ended."""
 
 
 class PauseStatistics(NamedTuple):
@@ -74,12 +78,14 @@ class Pauses:
 
     def long(self, now_us: int) -> LongPauses:
         """Sum up the long pauses of the minute that ends at `now_us`."""
-        total_us = processor_us = 0
+        total_us = processor_us = stops = since_stop_us = 0
         for end_us, length_us, used_us in self._long:
             within_us = max(0, min(length_us, end_us + _KEPT_US - now_us))
             total_us += within_us
             processor_us += used_us * within_us // length_us
-        return LongPauses(total_us, processor_us)
+            if within_us and 2 * used_us < length_us:
+                stops, since_stop_us = stops + 1, now_us - end_us
+        return LongPauses(total_us, processor_us, stops, since_stop_us)
 
     def statistics(self, now_us: int) -> PauseStatistics:
         """Return a histogram of the times for which the event loop did not poll for input, and

@@ -39,6 +39,8 @@ class LinkQuality:
     slow_factor: int = 20
     bytes_per_s: int = 0
     """The bandwidth for connections that carry bytes; 0 is unlimited. Datagrams have no size."""
+    mtu_bytes: int = 0
+    """Those connections lose every item that is larger than this, unless it is 0."""
 
 
 PERFECT = LinkQuality()

@@ -10,6 +10,8 @@ Rules:
   (`kill`), or, after a power loss, learns it only when it next sends something.
 - Items that are bytes take their time on a link with a bandwidth. They also count as unsent while
   the link is cut or the peer is paused, as if the kernels' buffers were full.
+- An item above the link's MTU holds up all after it. After `UNACKNOWLEDGED_US` both ends are
+  reset, as by TCP_USER_TIMEOUT.
 - Callbacks never run inside `send`, `close` or `connect`.
 """
 
@@ -29,6 +31,7 @@ RETRANSMIT_US = 200_000
 CONNECT_AGAIN_US = 1_000_000
 """Time until a lost connection request is first repeated."""
 GIVE_UP_US = 5_000_000
+UNACKNOWLEDGED_US = 10_000_000
 _FIN = object()
 
 
@@ -137,16 +140,29 @@ class Stream(Generic[Item]):
             self._end(StreamReset("the peer's process is gone"))
         elif peer.process.paused:
             peer.process.deliver_at(now, self._pump)
+        elif self._is_too_large():
+            self._lose(now)
         else:
             self._stalled_since = -1
-            while self._queue and self._queue[0][0] <= now:
+            while self._queue and self._queue[0][0] <= now and not self._is_too_large():
                 item = self._queue.popleft()[1]
                 self._undelivered_bytes -= _size(item)
                 peer._deliver(item)
             if was_held:
                 self._report_at(now)
             if self._queue:
-                self._pump_at(self._queue[0][0])
+                self._pump_at(max(now, self._queue[0][0]))
+
+    def _is_too_large(self) -> bool:
+        mtu_bytes = self.link.quality.mtu_bytes
+        return mtu_bytes > 0 and _size(self._queue[0][1]) > mtu_bytes
+
+    def _lose(self, now: int) -> None:
+        self._is_held = True
+        if now - self._queue[0][0] >= UNACKNOWLEDGED_US:
+            self.reset()
+        else:
+            self._pump_at(now + RETRANSMIT_US)
 
     def _stall(self, now: int) -> None:
         if self._stalled_since < 0:

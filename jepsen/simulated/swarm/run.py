@@ -14,7 +14,7 @@ from jepsen.checkers.verdict import Verdict, merged
 from jepsen.simulated import background_tasks, delays, operator, store, tiering
 from jepsen.simulated.client import TOPIC
 from jepsen.simulated.context import CLIENT_POOLS, ClientPool, SimulatedContext
-from jepsen.simulated.draw import FEATURES, STORM_S, UNSYNCED_BYTES, Draw
+from jepsen.simulated.draw import FEATURES, SICK_BROKERS, STORM_S, UNSYNCED_BYTES, Draw
 from jepsen.simulated.plan import SimulationPlan
 from jepsen.simulated.run import LIMIT_US, REPLICAS, SimulatedRun
 from jepsen.simulated.swarm import commands, lone_faults, recovering, retries, staging, stop_hooks
@@ -26,6 +26,7 @@ from jepsen.simulated.swarm.healing import Healing
 from jepsen.simulated.swarm.histories import CloneScript, RestoreDraw, RestoreScript
 from jepsen.simulated.swarm.ledgers import Ledger
 from jepsen.simulated.swarm.queues import DrawnQueue
+from jepsen.simulated.swarm.sick_brokers import SickBrokers, SicknessDraw
 from jepsen.simulated.swarm.stops import StopScript
 from jepsen.simulated.swarm.tight_repair import TightRepair
 from jepsen.simulated.swarm.watches import RedundancyWatch, check_rest
@@ -126,6 +127,8 @@ class SwarmRun(SimulatedRun):
         if "full-disks" in self._draw.activities:
             disks = FullDisksDraw.draw(random("full disks"))
             FullDisks(seed, settings).run(disks, self._findings)
+        if SICK_BROKERS in self._draw.activities:
+            SickBrokers(seed, settings).run(SicknessDraw.draw(random("sickness")), self._findings)
         if "deletions" in self._draw.activities:
             deletions = [DeletionDraw.draw(random(f"deletion {number}")) for number in range(4)]
             Deletions(seed, settings).run(deletions, self._findings)

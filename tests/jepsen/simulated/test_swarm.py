@@ -71,6 +71,7 @@ def test_every_workload_fault_and_pair_of_features_is_drawn():
         *tables.ACTIVITIES,
         *tables.HISTORIES,
         *tables.GROUP_STORIES,
+        tables.SICK_BROKERS,
     }
     assert sum(each.has_late_retry for each in draws) > len(draws) / 3
     pairs = {(a, b) for each in draws for own in each.ledgers for a in own for b in own}

@@ -9,7 +9,7 @@ import pytest
 from partitions.ops.health import ReadinessFacts, as_json, as_text, readiness
 
 GOOD = ReadinessFacts(
-    True, 1, (), postponed=0, draining=False, disk_nearly_full=False, engine_stuck=False
+    True, 1, (), postponed=0, draining=(), disk_nearly_full=False, engine_stuck=False
 )
 
 
@@ -26,7 +26,7 @@ def test_ready_when_nothing_is_against_it() -> None:
         ({"controller": None}, "metadata quorum is not reachable"),
         ({"offline": ("t-3",)}, "offline here: t-3;"),
         ({"postponed": 3}, "3 new replicas wait for disk space"),
-        ({"draining": True}, "is stopping"),
+        ({"draining": ("it is stopping",)}, "is stopping"),
         ({"engine_stuck": True}, "engine is stuck"),
         ({"disk_nearly_full": True}, "log.dirs.free.bytes.min"),
     ],
@@ -47,7 +47,13 @@ def test_all_reasons_are_given_and_long_lists_are_cut() -> None:
     names = tuple(f"t-{n}" for n in range(500))
     found = readiness(
         ReadinessFacts(
-            False, None, names, 1, draining=True, disk_nearly_full=True, engine_stuck=True
+            False,
+            None,
+            names,
+            1,
+            draining=("it is stopping",),
+            disk_nearly_full=True,
+            engine_stuck=True,
         )
     )
     assert len(found.reasons) == 7

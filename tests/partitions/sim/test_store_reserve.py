@@ -52,7 +52,7 @@ def test_clients_stop_at_the_reserve_and_can_still_delete():
 def test_a_leader_that_stays_takes_no_more_from_other_brokers_than_a_follower():
     cluster, leader = started(2)
     other = cluster.brokers[3 - leader.node]
-    leader.broker.draining.want = lambda wanted: None
+    leader.broker.draining.want = lambda wanted, reason: None
     leave(leader, RESERVE // 2 + MIB)
     wait(cluster, 1)
     while is_written(cluster, other, large(0)):

@@ -146,7 +146,7 @@ groups:
           summary: "Clients of {{ $labels.job }} fail: {{ $labels.cause }}. `quorate cluster health` says where."
           runbook_url: "@RUNBOOK@#warnings"
       - alert: "QuorateHealthWarning"
-        expr: "sum by (job, cause) (quorate_health_warnings{job=\"@JOB@\", cause!~\"writes_refused|no_group_coordinator|shared_address|broker_slow|certificate_expires|disk_full|waiting_room_keeps_records\"}) > 0"
+        expr: "sum by (job, cause) (quorate_health_warnings{job=\"@JOB@\", cause!~\"writes_refused|no_group_coordinator|shared_address|broker_slow|certificate_expires|disk_full|draining|waiting_room_keeps_records\"}) > 0"
         for: "15m"
         labels:
           severity: "warning"

@@ -36,11 +36,12 @@ def test_long_pauses_that_fill_a_quarter_of_a_minute_are_a_warning(
     if not cause:
         assert health["warnings"] == lines == []
         return
-    (warning,) = health["warnings"]
+    warning, *_ = health["warnings"]
     assert warning.startswith("broker 2 is slow") and "16 s" in warning and cause in warning
-    assert (counted(simulated), lines) == ({"broker_slow": 1}, ["broker slow"])
+    drains = {"draining": 1} if cause == "not running" else {}
+    assert (counted(simulated), lines) == ({"broker_slow": 1, **drains}, ["broker slow"])
     wait(simulated, 35)
-    assert not counted(simulated)
+    assert counted(simulated) == drains
 
 
 def test_a_clock_that_is_over_a_minute_off_is_a_warning(quorate, simulated):

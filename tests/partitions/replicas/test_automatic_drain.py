@@ -1,0 +1,182 @@
+"""When a starved broker, or one whose appends do not arrive, leaves the leading to others."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from random import Random
+
+import pytest
+
+from jepsen.simulated.swarm.findings import Findings
+from jepsen.simulated.swarm.lone_faults import PARTITIONS, TOPIC
+from jepsen.simulated.swarm.sick_brokers import FAULTS, SickBrokers, SicknessDraw
+from partitions.broker.operations import facts_of
+from partitions.ops.health import readiness
+from partitions.ops.slow_broker import SlowBroker
+from partitions.replicas.automatic_drain import AutomaticDrain, next_wait_us
+from partitions.replicas.lost_appends import LostAppends
+from partitions.testing.network import US
+from raftlog.metrics.pauses import Pauses
+from raftlog.testing.reactor import VirtualReactor
+
+pytestmark = pytest.mark.sim
+
+
+def leads(story, node):
+    leaders = [story.cluster.leader(TOPIC, number) for number in range(PARTITIONS)]
+    return story.cluster.brokers[node] in leaders
+
+
+def said(story, node, cause):
+    found = story.cluster.brokers[node].broker.warnings()
+    return " ".join([each.text for each in found if each.cause.value == cause])
+
+
+def anomalies(draw, seed=1):
+    findings = Findings()
+    SickBrokers(seed, {}).run(draw, findings)
+    return findings.verdict().anomalies
+
+
+@pytest.mark.parametrize(
+    ("count", "pause_ms", "processor_ms", "since_s", "is_starved"),
+    [
+        (20, 800, 0, 1, True),
+        (3, 10_000, 0, 0, True),
+        (18, 800, 0, 0, False),
+        (20, 800, 700, 0, False),
+        (30, 800, 0, 6, False),
+        (1, 40_000, 0, 0, False),
+    ],
+)
+def test_starvation_needs_idle_pauses_that_go_on(
+    count, pause_ms, processor_ms, since_s, is_starved
+):
+    pauses, now_us = Pauses(), 0
+    for _ in range(count):
+        now_us += (pause_ms + 200) * 1000
+        pauses.add(now_us, pause_ms * 1000, processor_ms * 1000)
+    watch = SlowBroker(VirtualReactor(1).process("broker"), 1)
+    watch.start(lambda: pauses.long(now_us + since_s * US))
+    assert watch.is_starved() is is_starved
+
+
+def test_the_wait_doubles_up_to_an_hour_and_starts_anew_after_an_hour_of_leading():
+    waits = [0]
+    for led_s in [10] * 8 + [3600]:
+        waits.append(next_wait_us(waits[-1], led_s * US))
+    assert [each // (60 * US) for each in waits[1:]] == [1, 2, 4, 8, 16, 32, 60, 60, 1]
+
+
+@pytest.mark.parametrize("fault", FAULTS)
+@pytest.mark.parametrize("nodes", [(2,), pytest.param((1, 2, 3), marks=pytest.mark.guard)])
+def test_writes_go_on_and_leaderships_do_not_flap(fault, nodes):
+    assert not anomalies(SicknessDraw(fault, nodes, 2))
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize("seed", range(12))
+def test_drawn_sicknesses_cause_no_anomaly(seed):
+    assert not anomalies(SicknessDraw.draw(Random(seed)), seed)
+
+
+@pytest.mark.guard
+@pytest.mark.parametrize(
+    ("owner", "method", "result", "fault", "nodes", "anomaly"),
+    [
+        (SlowBroker, "is_starved", False, "starved", (2,), "unavailable-majority"),
+        (LostAppends, "step_down", None, "mtu", (2,), "unavailable-majority"),
+        (AutomaticDrain, "_may_begin", True, "starved", (1, 2, 3), "flapping-leaders"),
+    ],
+)
+def test_mutants_are_caught(monkeypatch, owner, method, result, fault, nodes, anomaly):
+    monkeypatch.setattr(owner, method, lambda *_: result)
+    assert anomaly in anomalies(SicknessDraw(fault, nodes, 2))
+
+
+@pytest.mark.guard
+def test_a_starved_broker_stays_ready_says_why_and_waits_longer_after_a_relapse():
+    story = SickBrokers(1, {})
+    for minutes in (1, 2):
+        story.starved.add(2)
+        story.wait(25)
+        story.starved.clear()
+        story.wait(60 * minutes)
+        assert not leads(story, 2) and readiness(facts_of(story.cluster.brokers[2].broker)).ready
+        assert "is starved" in (text := said(story, 2, "draining")) and f"{minutes} min" in text
+        story.wait(10)
+        assert leads(story, 2) and not said(story, 2, "draining")
+
+
+def test_the_setting_turns_the_hand_over_off():
+    story = SickBrokers(1, {"broker.drain.automatic.enable": "false"})
+    story.starved.add(2)
+    story.wait(25)
+    assert said(story, 2, "broker_slow") and not story.hand_overs
+
+
+def test_a_slow_disk_and_a_starved_process_count_together():
+    story = SickBrokers(1, {})
+    story.starved.add(2)
+    for _ in range(30):
+        story.cluster.brokers[1].broker.engine._sync.took_us.add(50 * US)
+        story.wait(1)
+    assert said(story, 2, "broker_slow") and not story.hand_overs
+
+
+@pytest.mark.guard
+def test_a_recovering_broker_makes_way_for_one_whose_appends_are_lost():
+    story = SickBrokers(1, {})
+    story.starved.add(2)
+    story.wait(25)
+    story.starved.clear()
+    story.wait(25)
+    story.drop_large_packets(1, 2)
+    story.wait(25)
+    assert story.hand_overs == [2, 1] and story.were_writes_quick(3)
+    assert not said(story, 2, "draining")
+
+
+@pytest.mark.guard
+def test_a_link_is_trusted_again_only_after_a_large_message():
+    story = SickBrokers(1, {})
+    story.drop_large_packets(2, 2, both_ways=False)
+    story.wait(100)
+    assert "appends do not arrive" in said(story, 2, "draining")
+    assert all(f"link to broker {peer}" in said(story, 2, "broken_link") for peer in (1, 3))
+    assert not any(said(story, node, "writes_refused") for node in (1, 2, 3))
+    story.cluster.heal()
+    story.wait(80)
+    assert leads(story, 2) and story.hand_overs == [2]
+
+
+def test_a_leader_that_nobody_can_replace_stays_and_reports_refused_writes():
+    story = SickBrokers(1, {})
+    story.cluster.cut_link(1, 3)
+    story.wait(5)
+    story.drop_large_packets(2, 3, both_ways=False)
+    story.wait(12)
+    for _ in range(20):
+        story.wait(1)
+        assert leads(story, 2) and TOPIC in said(story, 2, "writes_refused")
+
+
+def test_followers_whose_disks_hang_do_not_count_against_their_leader():
+    story = SickBrokers(1, {})
+    for node in (1, 3):
+        story.cluster.brokers[node].hang_disk()
+    story.wait(25)
+    assert not story.were_writes_quick(1)
+    assert 2 not in story.hand_overs and not said(story, 2, "broken_link")
+
+
+def test_a_narrow_link_that_advances_does_not_count():
+    story = SickBrokers(1, {})
+    for peer in (1, 3):
+        link = story.cluster.world.network.link(2, peer)
+        link.quality = replace(link.quality, bytes_per_s=10_000)
+    story.record_bytes = 200_000
+    story.wait(2)
+    story.record_bytes = 10
+    story.wait(15)
+    assert not story.were_writes_quick(1) and not story.hand_overs
