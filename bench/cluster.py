@@ -206,3 +206,12 @@ def running(
     finally:
         process.send_signal(signal.SIGTERM)
         process.wait(30)
+        _report_hand_overs(directory)
+
+
+def _report_hand_overs(directory: Path) -> None:
+    """Show the log lines of brokers that have drained in a run, which changes its figures."""
+    for path in sorted(directory.glob("data/*/broker.log")):
+        for line in path.read_text(errors="replace").splitlines():
+            if " draining " in line and "reason=" in line and "stopping" not in line:
+                sys.stderr.write(f"hand-over: {line}\n")

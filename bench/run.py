@@ -16,7 +16,8 @@ acls: what they cost; commands: `quorate produce` and `consume` with 1 GB and 10
 terabytes and slow disks (`python -m bench.large --help`); tiered: object storage (`python -m
 bench.tiered --help`); console: its pages and a search; copy: backup, restore and mirror with 1 GB
 and 10 GB (`python -m bench.copying --help`); delays: a delay topic with ten million records
-(RECORDS; `python -m bench.delays --help`); tables: topics into Arrow (RECORDS, MEGABYTES).
+(RECORDS; `python -m bench.delays --help`); tables: topics into Arrow (RECORDS, MEGABYTES);
+faults: what clients see of a frozen, starved or killed broker, beside Apache Kafka (BUILD, SCALE).
 """
 
 from __future__ import annotations
@@ -43,6 +44,7 @@ from bench.compaction import bench_compaction, bench_compaction_load
 from bench.copying import bench_copy
 from bench.counts.run import bench_counts
 from bench.delays import bench_delays
+from bench.faults import bench_faults
 from bench.fetches import bench_sessions
 from bench.frames import frame
 from bench.goals.run import bench_goals
@@ -187,6 +189,7 @@ WITHOUT_CLUSTER: dict[str, Callable[[], None]] = {
     "latency": partial(bench_goals, "latency"),
     "kafka": partial(bench_goals, "produce-100", "produce-1k", "consume-1k", "latency"),
     "transactions": partial(bench_goals, "transactions", "transaction"),
+    "faults": bench_faults,
     "counts": bench_counts,
     "start": bench_start,
     "compaction": bench_compaction,
