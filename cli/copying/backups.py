@@ -268,6 +268,7 @@ def _topic(
         "time": iso(point.description.taken_ms),
         "deleted": is_deleted,
         "left_out": is_left_out,
+        "problems": [str(f) for f in point.faults if f.topic == topic.name and not f.is_cured],
     }
 
 

@@ -79,6 +79,23 @@ def test_a_topic_that_was_left_out_is_not_listed_as_deleted(quorate, tmp_path):
     assert [line.split()[4:-1] for line in lines] == [["yes"], ["no"], ["left", "out"]]
 
 
+def test_a_partly_copied_topic_is_listed_with_what_it_lacks(quorate, tmp_path):
+    async def story(site):
+        await site.topic("large")
+        for _ in range(20):
+            await site.write("large", bytes(900))
+        process, cycles = site.process(), []
+        site.source.spawn(process.backup(rate=1024).follow(1, cycles.append))
+        while not cycles:
+            await site.sleep(100_000)
+        await process.kill()
+
+    site = Site()
+    site.run(story(site))
+    save(site, tmp_path)
+    assert "not copied yet" in quorate("backup", "list", str(tmp_path), "--topics").err
+
+
 def test_errors_of_buckets_name_what_the_command_reads():
     said = ["token request", "redirect without LOCATION", "invalid peer certificate"]
     said += [f"<Code>{code}</Code>" for code in cloud_errors._MEANINGS]

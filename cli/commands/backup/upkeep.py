@@ -55,20 +55,19 @@ def list_(location: BackupLocation, topics: bool, limit: int, output: str) -> No
     """List a backup's recovery points, or its topics."""
     from cli.copying import backups, running
 
+    damage: list[str] = []
     if topics:
-        damage: list[str] = []
         rows = running.run(partial(backups.topics, location, damage.append))
         if output != "json":
             rows = [row | {"deleted": "left out"} if row["left_out"] else row for row in rows]
-        emit_rows(output, rows, TOPIC_COLUMNS)
-        if damage:
-            raise Failed(f"topics may be missing from this list: {damage[0]}")
-        return
-    rows = running.run(partial(backups.points, location, limit))
-    emit_rows(output, rows, POINT_COLUMNS)
+    else:
+        rows = running.run(partial(backups.points, location, limit))
+    emit_rows(output, rows, TOPIC_COLUMNS if topics else POINT_COLUMNS)
     for row in rows if output != "json" else ():
         for text in row["problems"]:
             note(f"quorate: {row['time']}: {text}")
+    if damage:
+        raise Failed(f"topics may be missing from this list: {damage[0]}")
 
 
 @click.command(epilog="Example: quorate backup verify s3://backups/prod")

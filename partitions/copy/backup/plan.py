@@ -327,6 +327,8 @@ async def _planned(
             number = fault.partition or 0
             later = copy_in(origin.after, SourcePartition(topic.id, number))
             if later and number < len(spans) and spans[number].end == later[1].end:
+                same = fault.topic, fault.partition, fault.kind
+                faults = [f for f in faults if (f.topic, f.partition, f.kind) != same]
                 faults.append(fault)
     plan.differences += [
         str(fault) if fault.kind is CopyFaultKind.TOMBSTONES else f"the backup is behind in {fault}"

@@ -33,7 +33,7 @@ from partitions.copy.backup.layout import RecoveryPoint
 from partitions.copy.backup.loss_warnings import some_of
 from partitions.copy.backup.packed import PackedList
 from partitions.copy.backup.repository import ObjectAccessDenied, Repository
-from partitions.copy.model import BackupDamaged, CopyUnavailable, SourcePartition
+from partitions.copy.model import BackupDamaged, CopyFaultKind, CopyUnavailable, SourcePartition
 from partitions.object_stores.seam import ObjectInfo
 from raftlog.thresholds import threshold
 
@@ -198,7 +198,31 @@ class _Prune:
 
             early = takewhile(is_old, islice(points, first, None))
             index = min(index, first + history.index_at(_keys(early), start_ms))
-        return points[await self._with_last_points(points, first, max(first, index))]
+        index = await self._with_last_points(points, first, max(first, index))
+        return points[await self._with_complete_points(points, first, index)]
+
+    async def _with_complete_points(
+        self, points: PackedList[ObjectInfo], first: int, index: int
+    ) -> int:
+        """Return `index`, or a lower one if a topic that is only partly copied in the newest
+        recovery point would otherwise lose its last complete one."""
+        wanted: set[str] | None = None
+        for at in range(len(points) - 1, first - 1, -1):
+            point = await history.point_or_damage(self._repository, points[at].key)
+            if not isinstance(point, RecoveryPoint):
+                continue
+            behind = {f.topic for f in point.faults if f.kind is CopyFaultKind.UNAVAILABLE}
+            names = {topic.name for topic in point.description.topics}
+            wanted = behind if wanted is None else wanted & names
+            if at < index and (complete := wanted - behind):
+                index = at
+                self._notices.append(
+                    f"the recovery points since {iso(point.description.taken_ms)} stay, because "
+                    f"later ones have only a part of {some_of(sorted(complete))}"
+                )
+            if not (wanted := wanted & behind):
+                break
+        return index
 
     async def _with_last_points(
         self, points: PackedList[ObjectInfo], first: int, index: int

@@ -6,7 +6,7 @@ import pytest
 
 from partitions.client import TopicPartition, offsets
 from partitions.copy import copier
-from partitions.copy.backup import layout, plan, points, verification
+from partitions.copy.backup import layout, plan, points, pruning, verification
 from partitions.copy.backup.writer import BackupWriter
 from partitions.copy.copier import Copier
 from partitions.testing.reading import bounds, visible
@@ -143,6 +143,55 @@ def test_a_recovery_point_names_what_was_postponed():
     tell(incomplete_point)
 
 
+async def two_incomplete_points(site):
+    """Return a time between them."""
+    await fill(site, 30)
+    follower = Follower(site, "backup")
+    time_ms = (await follower.next_cycle()).description.taken_ms + 1
+    await follower.next_cycle()
+    await follower.process.kill()
+    return time_ms
+
+
+def test_a_restore_between_incomplete_points_names_only_what_it_lacks():
+    async def story(site):
+        await site.topic("large")
+        (text,) = (await site.restore(time_ms=await two_incomplete_points(site))).differences
+        assert f"from {(await bounds(site.new, 'large'))[1]} on" in text
+
+    tell(story)
+
+
+async def pruned_while_incomplete(site):
+    await site.topic("large")
+    await site.backup()
+    await site.write("large", b"v")
+    await site.backup()
+    time_ms = layout.time_of(site.keys(layout.POINTS)[-1])
+    await site.old.delete_records("large", 0, 1)
+    await two_incomplete_points(site)
+    pruned = await pruning.prune(site.process().repository, before_ms=None)
+    assert (pruned.points, pruned.kept_points, len(pruned.notices)) == (1, 3, 1)
+    await site.restore(time_ms=time_ms)
+    assert await values(site.new, "large") == [b"v"]
+    await site.backup()
+    assert (await pruning.prune(site.process().repository, before_ms=None)).kept_points == 1
+
+
+def test_a_prune_keeps_the_last_complete_point_of_a_topic():
+    tell(pruned_while_incomplete)
+
+
+def test_a_prune_does_not_wait_for_a_first_copy():
+    async def story(site):
+        await site.backup()
+        await site.topic("large")
+        await two_incomplete_points(site)
+        assert (await pruning.prune(site.process().repository, before_ms=None)).kept_points == 1
+
+    tell(story)
+
+
 async def overtaken_between_cycles(site, kind, is_first):
     await site.topic("large")
     if not is_first:
@@ -208,6 +257,7 @@ MUTANTS = [
     (Copier._cycle, "self.positions, lacking", "self.positions, []", (incomplete_point,)),
     (Copier._tasks, "begun.skips", "0", (overtaken_in_each_cycle,)),
     (plan._planned, "faults.append(fault)", "pass", (incomplete_point,)),
+    (pruning._Prune._with_complete_points, "at < index", "False", (pruned_while_incomplete,)),
     (BackupWriter._may_finish, ">= saved[p].offset", ">= 0", (full_backup,)),
     (
         points.first_ends_of,
