@@ -382,7 +382,9 @@ def _names(sources: Iterable[Pem]) -> str:
 
 
 def _paths(sources: Iterable[Pem]) -> list[str]:
-    return [os.path.abspath(each.location) for each in sources if each.location]
+    """Return the paths both as given and resolved: a symlink may change between two calls."""
+    given = [os.path.abspath(each.location) for each in sources if each.location]
+    return given + [os.path.realpath(each) for each in given]
 
 
 def _certificates(pem: str) -> list[Certificate]:

@@ -309,13 +309,13 @@ MIDDLE = PUBLIC.create_child_ca()
 PAST, FUTURE = datetime(2020, 1, 1, tzinfo=UTC), datetime(2049, 1, 1, tzinfo=UTC)
 
 
-def with_files(tmp_path, leaf):
+def with_files(tmp_path, leaf, **more):
     own, trusted = tmp_path / "own.pem", tmp_path / "ca.pem"
     leaf.private_key_and_cert_chain_pem.write_to_path(own)
     trusted.write_text(CA)
     texts = "ssl.keystore.key", "ssl.keystore.certificate.chain", "ssl.truststore.certificates"
     files = {"ssl.keystore.location": str(own), "ssl.truststore.location": str(trusted)}
-    return BrokerTls(settings(**dict.fromkeys(texts, ""), **files)), own, trusted
+    return BrokerTls(settings(**dict.fromkeys(texts, ""), **files, **more)), own, trusted
 
 
 @pytest.mark.parametrize(
@@ -340,6 +340,18 @@ def test_a_certificate_for_clients_is_refused_only_if_certainly_broken(tmp_path,
     refresh(tls._contexts())
     assert (context.current is former) == bool(context.problem) == bool(reason)
     assert reason in context.problem
+
+
+def test_a_refused_certificate_is_not_served_through_a_symlink(tmp_path):
+    link = tmp_path / "link.pem"
+    link.symlink_to("own.pem")
+    linked = {"listener.name.clients.ssl.keystore.location": str(link)}
+    tls, own, _ = with_files(tmp_path, issue(AUTHORITY, 1), **linked)
+    context = tls.clients["CLIENTS"].context
+    former = context.current
+    issue(PUBLIC, 1).private_key_and_cert_chain_pem.write_to_path(own)
+    refresh(tls._contexts())
+    assert context.current is former
 
 
 def test_a_refused_trust_store_is_named_once(tmp_path):
