@@ -403,7 +403,7 @@ class Faults:
             self.port = int(config.getini("kafka_port"))
             if self.port and not config.option.collectonly:
                 _part("ports").check(self.port)
-        except (TypeError, ValueError) as error:
+        except (TypeError, ValueError, pytest.UsageError) as error:
             raise pytest.UsageError(f"kafka_port: {error}") from None
 
     @pytest.hookimpl(optionalhook=True)

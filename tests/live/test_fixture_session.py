@@ -363,6 +363,12 @@ def test_a_fixed_port_that_is_taken_ends_the_session(project, host):
     assert f"kafka_port: port {port} is in use on {host}" in done.stderr
 
 
+def test_a_fixed_port_that_is_no_number_is_refused_by_name(project):
+    done = run_at_port(project, "abc")
+    assert done.returncode == pytest.ExitCode.USAGE_ERROR
+    assert "kafka_port: " in done.stderr and "abc" in done.stderr
+
+
 def test_a_fixed_port_is_refused_for_several_workers(project):
     done = run_at_port(project, free_ports.pick(1)[0], "-n2")
     assert done.returncode == pytest.ExitCode.USAGE_ERROR
