@@ -77,6 +77,7 @@ class Progress:
         "read_round",
         "replica",
         "sent_all",
+        "sent_bytes",
         "snapshot_cursor",
         "snapshot_index",
         "snapshot_sent",
@@ -110,6 +111,8 @@ class Progress:
         """True while the group waits for the send budget of the follower's node."""
         self.sent_all = False
         """True if the last append had all entries that were committed when it was sent."""
+        self.sent_bytes = -1
+        """How many of the leader's `appended_bytes` were sent; -1 until that has once been all."""
         self.has_read = False
         """True from the end of a disk read until the leader tries to send what was read."""
         self.paused = False
@@ -262,6 +265,6 @@ class Progress:
         self.next = next_index
         self.probe_sent = self.paused = False
         self.probe_end = self.target = 0
-        self.caught_up_us = self.target_us = -1
+        self.caught_up_us = self.target_us = self.sent_bytes = -1
         self.inflight.clear()
         self.inflight_bytes = 0

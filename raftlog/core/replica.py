@@ -60,6 +60,7 @@ class RaftReplica:
     directly."""
 
     __slots__ = (
+        "appended_bytes",
         "budgets",
         "confirmed",
         "entry_bytes",
@@ -155,6 +156,8 @@ class RaftReplica:
         share them."""
         self.budgets: dict[int, SendBudget] = {}
         """The peers' send budgets by node id, which all groups of a node share."""
+        self.appended_bytes = 0
+        """All payload that was proposed to this replica."""
         self.entry_bytes = 16 * 1024
         """A moving average of the entries sent, to estimate an append without reading it."""
         self.pledge()

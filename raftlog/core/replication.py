@@ -84,6 +84,7 @@ def _append(
     log = replica.log
     entry = Entry(log.last_index + 1, replica.term, kind, log.next_offset, span, payload)
     log.append(entry)
+    replica.appended_bytes += len(payload)
     leader.send_due = True
     return entry
 
@@ -126,7 +127,11 @@ def _feed(
         if limit is not None and not limit.allows(replica.now_us, progress):
             break  # until the next heartbeat
         budget = replica.budgets.get(progress.replica.node)
-        expected = (log.last_index + 1 - progress.next) * replica.entry_bytes
+        expected = (
+            replica.appended_bytes - progress.sent_bytes
+            if progress.sent_bytes >= 0
+            else (log.last_index + 1 - progress.next) * replica.entry_bytes
+        )
         if budget is not None and not budget.admits(replica.group, progress, expected):
             break
         item = built.get(progress.next) or _build(replica, progress)
@@ -137,6 +142,7 @@ def _feed(
         last = request.prev_index + len(request.entries)
         replica.send(progress.replica, request)
         progress.sent(last, size, replica.now_us)
+        progress.sent_bytes += size if progress.sent_bytes >= 0 else 0
         progress.sent_all = last >= log.commit
         if budget is not None:
             budget.used_bytes += size
@@ -214,6 +220,8 @@ def on_append_reply(
         progress.replicate()
     if progress.next <= log.last_index:
         leader.send_due = True
+    else:
+        progress.sent_bytes = replica.appended_bytes
     if news:
         advance_commit(replica, leader)
         if replica.state is not leader:

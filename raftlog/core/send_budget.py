@@ -32,6 +32,7 @@ class SendBudget:
         "_node",
         "after_read_bytes",
         "is_turn",
+        "favours_smallest",
         "limit_bytes",
         "used_bytes",
         "waiting",
@@ -49,8 +50,10 @@ class SendBudget:
         it queued again, groups with their entries in memory could overtake it for ever."""
         self.is_turn = False
         """True while a group that has waited may send one message."""
+        self.favours_smallest = False
+        """Whether large messages last went by size, and not by the length of their wait."""
         self.waiting: OrderedDict[Waiter, int] = OrderedDict()
-        """The expected size of each waiter's message, as a power of two; longest wait first."""
+        """The expected size of each waiter's backlog, as a power of two; longest wait first."""
         self._by_size: dict[int, OrderedDict[Waiter, None]] = {}
 
     def admits(self, group: int, progress: Progress, expected_bytes: int) -> bool:
@@ -81,7 +84,7 @@ class SendBudget:
         return bool(self._by_size) and min(self._by_size) <= self.limit_bytes // 2
 
     def pop(self, *, smallest: bool) -> Waiter:
-        """Remove the waiter with the smallest message, or else with the longest wait."""
+        """Remove the waiter with the smallest backlog, or else with the longest wait."""
         if smallest:
             waiter = next(iter(self._by_size[min(self._by_size)]))
         else:

@@ -2,9 +2,10 @@
 
 The peer's budget (`raftlog.core.send_budget`) is then shared out, one message at a time:
 
-1. Up to half goes to the metadata group and the groups with the least to send. So a small write
-   waits for about one large append, however many groups are flooded or catch up.
-2. The other half goes to those that have waited longest. So every group advances.
+1. Up to half goes to the metadata group and to small writes, the smallest first. So these
+   wait for about one large append, however many groups are flooded or catch up.
+2. The other half goes alternately to the groups with the least to send, and to those that have
+   waited longest. So a quiet topic's large batch passes a flood too, and every group advances.
 """
 
 from __future__ import annotations
@@ -85,16 +86,17 @@ class Backpressure:
     def _share_out(self) -> None:
         self._is_due = False
         for budget in list(self.in_use.values()):
-            if not budget.used_bytes:
-                self._give_turns(budget, smallest=True)
-                self._give_turns(budget, smallest=False)
+            if budget.waiting and not budget.used_bytes:
+                self._give_turns(budget, only_small=True)
+                budget.favours_smallest = not budget.favours_smallest
+                self._give_turns(budget, only_small=False)
                 budget.after_read_bytes = budget.used_bytes + budget.limit_bytes
 
-    def _give_turns(self, budget: SendBudget, *, smallest: bool) -> None:
+    def _give_turns(self, budget: SendBudget, *, only_small: bool) -> None:
         now, share = self._reactor.now_us(), budget.limit_bytes // 2
         end = budget.used_bytes + share
-        while budget.waiting and budget.used_bytes < end and (not smallest or budget.has_small()):
-            group_id, follower = budget.pop(smallest=smallest)
+        while budget.waiting and budget.used_bytes < end and (not only_small or budget.has_small()):
+            group_id, follower = budget.pop(smallest=only_small or budget.favours_smallest)
             group = self._groups.get(group_id)
             if group is None or not self._runs(group):
                 continue

@@ -94,8 +94,8 @@ class Links(VirtualService):
         self.run(3)
         return (link.sent_bytes - before) / lag
 
-    def small_write_s(self):
-        began_us, asked = self.reactor.now_us(), self.first.propose(SMALL, bytes(100))
+    def small_write_s(self, size=100):
+        began_us, asked = self.reactor.now_us(), self.first.propose(SMALL, bytes(size))
         self.run_until(lambda: asked.outcome is Outcome.DONE, 120)
         return (self.reactor.now_us() - began_us) / 1e6
 
@@ -172,6 +172,14 @@ def test_small_writes_pass_a_flood_that_still_advances(groups):
     assert median(took_s) <= 0.5 and max(took_s) <= 1
     sizes = [links.first.machine(group).size for group in links.big]
     assert min(sizes) > 0 and sum(sizes) >= 0.85 * 18 * 25 * MBIT
+
+
+def test_quiet_group_passes_a_flood_also_with_and_after_a_large_write():
+    links = Links(30)
+    links.narrow(25, 2, 3)
+    links.write(MB, times=4)
+    for size in (MB // 3, MB, 100):
+        assert links.small_write_s(size) <= 1
 
 
 def test_long_link_stays_full():
