@@ -61,6 +61,9 @@ def _worst(health: Health) -> tuple[str, str, str]:
     them = "it" if len(down) == 1 else "them"
     if not health.is_quorate:
         return f"{who} down; {effect}.", f"Start {them} again, and check:", "quorate cluster status"
+    if any(view.closing.issuperset(down) for view in health.views):
+        advice = f"Look at {'its log' if len(down) == 1 else 'their logs'}, and check:"
+        return f"{who} down; {effect}.", advice, "quorate cluster status"
     advice = f"Start {them} again, with {'its' if len(down) == 1 else 'their'} own settings:"
     return f"{who} down; {effect}.", advice, "quorate broker start --config broker.toml"
 

@@ -201,6 +201,9 @@ class HealthWatch:
         verdict, summary = DOWN, None
         if views:
             listed = {address for view in views.values() for address in view.brokers.values()}
+            closed = {at for at, error in errors.items() if error.is_closed_at_once}
+            closing = frozenset([n for n, at in self._addresses.items() if at in closed - listed])
+            views = {at: replace(view, closing=closing) for at, view in views.items()}
             # Only errors of listed brokers count. An unlisted broker has either been removed, or
             # the summary already reports its id as missing.
             summary = health.summarize({**views, **{a: errors[a] for a in errors.keys() & listed}})

@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 import trio
 
+from cli.servers.console import health
 from cli.servers.console.cache import FRESH_S
 from cli.servers.console.metrics import WATCHED_S
 from metadata.cluster.acls import AclOperation, AclResourceType
-from partitions.client import TopicPartition, configs, offsets, topics
+from partitions.client import ClientError, TopicPartition, configs, offsets, topics
 from partitions.client.configs import ConfigOwnerType
 from tests.cli.servers.console.kit import allow, produce
 
@@ -141,3 +144,21 @@ async def test_only_dev_has_buttons(secure) -> None:
     await secure.log_in("admin")
     assert "Kill" not in (await secure.get("/consensus")).text
     assert (await secure.post("/consensus/brokers/1/kill")).status == 404
+
+
+async def test_a_broker_that_closes_connections_is_not_to_be_started(console, monkeypatch) -> None:
+    await console.data("/")
+    ask = health._permissions
+
+    async def closed_at_once(client, address):
+        try:
+            return await ask(client, address)
+        except ClientError as error:
+            raise replace(error, is_closed_at_once=True) from None
+
+    monkeypatch.setattr(health, "_permissions", closed_at_once)
+    console.cluster.running()[0].kill()
+    await console.wait(30)
+    status = (await console.data("/"))["status"]
+    assert "disk hangs" in status["reasons"][0] and "limit of connections" in status["reasons"][0]
+    assert status["command"].startswith("quorate cluster status")
