@@ -146,7 +146,7 @@ def _feed(
         progress.sent_all = last >= log.commit
         if budget is not None:
             budget.used_bytes += size
-        if progress.match >= log.commit:
+        if progress.match >= max(log.commit, leader.first_index - 1):
             progress.caught_up_us = replica.now_us
         if limit is not None:
             limit.take(replica.now_us, size, progress)
@@ -215,7 +215,8 @@ def on_append_reply(
     log = replica.log
     if reply.index > log.last_index:
         raise PeerFault(f"ack of index {reply.index}, but the log ends at {log.last_index}")
-    news = progress.acked(reply.index, log.commit, replica.now_us)
+    # A new leader's commit index may lag: any entry before its no-op may be committed.
+    news = progress.acked(reply.index, max(log.commit, leader.first_index - 1), replica.now_us)
     if progress.state is not ProgressState.REPLICATE and _logs_meet(progress, reply, log):
         progress.replicate()
     if progress.next <= log.last_index:

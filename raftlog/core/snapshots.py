@@ -82,7 +82,7 @@ def on_reply(
             "the leader's log"
         )
     if reply.installed:
-        progress.acked(reply.index, replica.log.commit, replica.now_us)
+        progress.acked(reply.index, max(replica.log.commit, leader.first_index - 1), replica.now_us)
         if progress.state is ProgressState.SNAPSHOT:
             progress.replicate()
             leader.send_due = True

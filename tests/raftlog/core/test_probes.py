@@ -79,3 +79,16 @@ def test_a_lost_acknowledgement_of_a_probe_is_repeated() -> None:
     world.drop("B", "A")
     world.advance(2 * TIMING.heartbeat_us)
     assert world["A"].progress[rid("B")].match == world["A"].last_index
+
+
+def test_follower_is_not_caught_up_by_the_outdated_commit_index_of_a_new_leader() -> None:
+    world = voters()
+    world.elect("A")
+    world.isolate("C")
+    world.propose("A", LARGE)
+    world.settle()
+    for name in "AB":
+        world.crash(name)
+        world.restart(name)
+    world.elect("A", "B")
+    assert world["A"].progress[rid("C")].caught_up_us == -1
