@@ -16,7 +16,7 @@ WITH_UNIT = re.compile(
 )
 COUNTS = re.compile(
     "descriptor|dev_fd|max_transaction_keys|max_watches|num_records|number|rounds|throughput|"
-    "max_replicas|warmup_records|end_offset|sample|(console|registry|store)_port|"
+    "max_replicas|warmup_records|end_offset|sample|(console|fixture|registry|store)_port|"
     "after|backoff_factor|batch|before|broker|clients|count|deliveries|history|iterations|keep|last|lease|"
     "limit|node_id|nodes|offsets|pace|parallel|partitions?|port|processes|rate|replication_factor|revision|"
     "seeds?|shift_by|start_offset|successor|times|to_offset|total|workers"
