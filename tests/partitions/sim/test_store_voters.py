@@ -13,6 +13,8 @@ from metadata.quorum import controller
 from metadata.quorum.groups import STORE_GROUP
 from metadata.store.operations import Put
 from partitions.broker import store, store_members
+from partitions.client import ClientError
+from partitions.errors import ErrorCode
 from partitions.testing import SimCluster
 from partitions.testing.cluster import Stuck
 from tests.partitions.sim.test_store import member, value, write
@@ -169,8 +171,21 @@ def test_it_is_linearizable_while_votes_move_and_brokers_die(seed: int) -> None:
     random = Random(seed)
     cluster = started(seed, random.sample(range(1, 6), random.randint(1, 5)))
 
+    async def move() -> None:
+        changes = [4, -1, 5, -2, 1, -3, 2, -4]
+        await cluster.all_alive()
+        while changes:
+            replica = cluster.brokers[abs(changes[0])].replica
+            try:
+                await cluster.client().change_voter(replica, vote=changes[0] > 0)
+                del changes[0]
+            except ClientError as error:
+                if error.code is not ErrorCode.INVALID_REQUEST:  # too many voters are down
+                    raise
+                await cluster.sleep(100_000)
+
     async def disturb() -> None:
-        moving = cluster.spawn(move_votes(cluster, 4, -1, 5, -2, 1, -3, 2, -4))
+        moving = cluster.spawn(move())
         for _ in range(8):
             await cluster.sleep(random.randrange(500_000))
             victim = random.choice(cluster.running())
