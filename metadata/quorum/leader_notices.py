@@ -93,6 +93,11 @@ class LeaderNotices:
         if self.table.set_out_of_sync(group, term, nodes):
             self._schedule()
 
+    def send_now(self) -> None:
+        """Send the changes that wait to be batched with later ones."""
+        if self._pushes.is_due:
+            self._push()
+
     def connected(self, node: int) -> None:
         """Send a newly connected broker the whole table, and from then on its changes."""
         self._sent[node] = 0

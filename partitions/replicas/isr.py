@@ -159,6 +159,11 @@ class IsrTracker:
     def _look_later(self) -> None:
         self._task.after(self._pause_us)
 
+    def announce(self, replica: PartitionReplica) -> None:
+        """Update a partition's ISR, and tell the peers at once: the next leader starts from it."""
+        self.update(replica)
+        self._notices.send_now()
+
     def update(self, replica: PartitionReplica) -> None:
         """Compute and publish the ISR of a partition, if this broker leads it."""
         if not replica.is_leader:

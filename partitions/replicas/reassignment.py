@@ -160,7 +160,7 @@ class _Move:
             shared.reactor,
             lambda: replica.group_handle,
             self._has_members,
-            before_change=partial(shared.isr.update, replica),
+            before_change=partial(shared.isr.announce, replica),
         )
         self._task.run()
 

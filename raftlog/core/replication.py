@@ -66,6 +66,9 @@ def propose(replica: RaftReplica, kind: EntryKind, span: int, payload: bytes) ->
         raise NotLeader(
             f"group {replica.group}: leadership is being transferred to {target}", replica.leader
         )
+    if leader.own not in leader.voters and not leader.outgoing:
+        # Its successor could lack later entries that another voter has, and lose the election.
+        raise NotLeader(f"group {replica.group}: this leader is being removed", replica.leader)
     log = replica.log
     limit = replica.timing.max_uncommitted_bytes
     if log.uncommitted_bytes and log.uncommitted_bytes + len(payload) > limit:
