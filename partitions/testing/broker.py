@@ -122,6 +122,8 @@ class SimBroker:
         self.clones: list[SimBroker] = []
         self.mount_error: type[Exception] | None = None
         """While a fault hides a volume: the error with which a start on this disk may refuse."""
+        self._unclosed: VirtualDisk | None = None
+        """The disk of a failed process, until its files are closed: at the latest by a restart."""
         self.kept_down = False
         """While this is True, a fault or an operator is working on the broker's machine, and nobody
         else may start it."""
@@ -240,6 +242,7 @@ class SimBroker:
 
     def start(self) -> None:
         """Start a new process on the current disk."""
+        self._close_files()
         assert not self.running, f"broker {self.node} runs already"
         world = self._world
         self.starts += 1
@@ -433,8 +436,14 @@ class SimBroker:
         if not self.has_given_up:
             self._world.endings.append((self.address, reason))
         process = self._end("failed")
-        self._world.reactor.call_soon(self.disk.kill)
+        self._unclosed = self.disk
+        self._world.reactor.call_soon(self._close_files)
         self._world.streams.kill(process)
+
+    def _close_files(self) -> None:
+        if self._unclosed is not None:
+            self._unclosed.kill()
+            self._unclosed = None
 
     # --- events
 

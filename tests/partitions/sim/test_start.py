@@ -184,3 +184,13 @@ def test_what_a_start_costs_for_each_idle_replica():
     files = {"listdir": 1, "open": 1, "size": 2, "sync": 1, "sync_directory": 1}
     files |= {"pread": 3, "truncate": 1}  # to write the unsynced end of the sidecar again
     assert {name: round(count) for name, count in each.items() if round(count)} == files
+
+
+def test_simulated_broker_may_restart_in_the_moment_of_its_failure():
+    cluster = SimCluster(1, 1)
+    cluster.start()
+    cluster.run(cluster.all_alive())
+    cluster.brokers[1]._failed("injected")
+    cluster.brokers[1].start()
+    settle(cluster, 1)
+    assert cluster.world.endings == [(1, "injected")]
