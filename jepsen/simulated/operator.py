@@ -14,6 +14,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Awaitable, Callable, Mapping, Sequence
+from functools import partial
 from random import Random
 from typing import Final
 
@@ -50,6 +51,7 @@ from partitions.records import Record, build_batch, stamp
 from partitions.testing.client import SimClient
 from partitions.testing.copies import Violation
 from partitions.testing.network import US
+from partitions.testing.tasks import spawn
 
 BROKERS: Final = 4
 OPERATORS: Final = 4
@@ -477,8 +479,12 @@ class _Operators:
             return False
         name, replicas = random.choice(missing), random.randint(self._least, 3)
         await client.create_topic(name, 1, replicas, random.choice(OWN_CONFIGS))
-        self._cluster.spawn(self._fill(name))
+        # The run may end in this moment, and Python warns of a coroutine that has never begun.
+        self._cluster.reactor.call_soon(partial(self._begin_fill, name))
         return True
+
+    def _begin_fill(self, name: str) -> None:
+        spawn(self._cluster.reactor, self._fill(name), at_once=True)
 
     async def _fill(self, name: str) -> None:
         client = self._cluster.client()

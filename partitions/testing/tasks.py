@@ -53,7 +53,9 @@ class Promise(Generic[T]):
         return self.value
 
 
-def spawn(reactor: VirtualReactor, work: Coroutine[Any, Any, T]) -> Promise[T]:
+def spawn(
+    reactor: VirtualReactor, work: Coroutine[Any, Any, T], *, at_once: bool = False
+) -> Promise[T]:
     """Start a task; its result resolves the returned promise."""
     result: Promise[T] = Promise()
 
@@ -65,7 +67,10 @@ def spawn(reactor: VirtualReactor, work: Coroutine[Any, Any, T]) -> Promise[T]:
         else:
             awaited.then(lambda: reactor.call_soon(step))
 
-    reactor.call_soon(step)
+    if at_once:
+        step()
+    else:
+        reactor.call_soon(step)
     return result
 
 
