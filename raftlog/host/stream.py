@@ -28,12 +28,12 @@ from raftlog import system
 from raftlog.buffers import drop_bytes, first_bytes
 from raftlog.host import poller
 from raftlog.host.reactor import Wake
-from raftlog.host.tls_socket import TlsSocket
+from raftlog.host.tls_socket import PLAINTEXT_BYTES_MAX, TlsSocket
 from raftlog.system import VECTORS_MAX
 from raftlog.types import Buffer
 
 RECEIVE_BYTES: Final = 256 * 1024
-_SHARED_BUFFER_BYTES: Final = poller.SHARED_BYTES + RECEIVE_BYTES
+_SHARED_BUFFER_BYTES: Final = poller.SHARED_BYTES + max(RECEIVE_BYTES, PLAINTEXT_BYTES_MAX)
 SEND_BYTES = 2 * 1024 * 1024
 """After sending this many bytes a stream lets other tasks run, even if the socket would take
 more."""
@@ -283,12 +283,10 @@ class Stream:
         task instead: at the end of the stream, after a pause, or when the input needs more than
         another plain read.
         """
+        # The socket does not report what waits in the TLS session, so that is read at once.
         while self._take_once(polling, consume):
             if self._tls is None or not self._tls.buffered:
                 return True
-            # The socket does not report what waits in the TLS session, so it is read now.
-            if polling.shared_bytes >= poller.SHARED_BYTES:
-                break
         return False
 
     def _take_once(self, polling: poller.Poller, consume: Consume) -> bool:

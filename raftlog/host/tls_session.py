@@ -1,6 +1,6 @@
 """Encrypts and decrypts for one side of a TLS connection, without touching its socket.
 
-OpenSSL works on two memory buffers. They never shrink, so they are filled and emptied a record at a
+OpenSSL works on two memory buffers. They never shrink, so they are filled and emptied 16 KiB at a
 time: an idle connection then holds tens of kilobytes, not the size of its largest message.
 
 Rules:
@@ -118,20 +118,27 @@ class TlsSession:
     def decrypt(self, data: memoryview, into: memoryview) -> int:
         """Decrypt `data` into `into`, and return the plaintext's size: 0 if no record is
         complete."""
-        incoming, at, fed = self._incoming, 0, 0
+        incoming, at, fed, count = self._incoming, 0, 0, RECORD_BYTES
+        space, size = len(into), len(data)
         read: Any = self._tls.read  # with a buffer it returns a count, which its stub does not say
-        while at < len(into):
-            # Top the buffer up to a whole record. A part of one would raise an exception, which is
-            # slow, and more would make the buffer grow for good.
-            fed += incoming.write(data[fed : fed + max(0, _CHUNK_BYTES - incoming.pending)])
-            try:
-                count: int = read(len(into) - at, into[at:])
-                self.ended = not count
-                at += count
-            except ssl.SSLWantReadError:
-                pass
-            if self.ended or (fed == len(data) and not incoming.pending):
+        while at < space:
+            # Top the buffer up if it lacks a record like the last one: a part of a record raises an
+            # exception, which is slow. Do it no sooner, because each write moves what is unread,
+            # and librdkafka sends many records of a few bytes.
+            unread = incoming.pending
+            if fed < size:
+                if unread < count + RECORD_OVERHEAD_BYTES:
+                    fed += incoming.write(data[fed : fed + _CHUNK_BYTES - unread])
+            elif not unread and not self._tls.pending():
                 break
+            try:
+                count = read(RECORD_BYTES, into[at:])
+            except ssl.SSLWantReadError:
+                continue
+            if not count:
+                self.ended = True
+                break
+            at += count
         incoming.write(data[fed:])
         if self._outgoing.pending > CONTROL_BYTES_MAX:
             raise ssl.SSLError(

@@ -26,6 +26,8 @@ from raftlog.types import Buffer
 HANDSHAKE_S: Final = 10.0
 _RECEIVE_BYTES: Final = 256 * 1024
 _RECEIVE_BYTES_MIN: Final = RECORD_BYTES + RECORD_OVERHEAD_BYTES
+PLAINTEXT_BYTES_MAX: Final = _RECEIVE_BYTES + RECORD_BYTES
+"""The most that one read from the kernel yields, with the earlier record that it completes."""
 
 
 class _Loop(threading.local):

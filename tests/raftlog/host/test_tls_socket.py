@@ -17,8 +17,15 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from raftlog.errors import PeerFault
+from raftlog.host.poller import SHARED_BYTES
 from raftlog.host.stream import RECEIVE_BYTES, Stream
-from raftlog.host.tls_session import HANDSHAKE_BYTES_MAX, RECORD_BYTES, NotTls, TlsSession
+from raftlog.host.tls_session import (
+    HANDSHAKE_BYTES_MAX,
+    RECORD_BYTES,
+    RECORD_OVERHEAD_BYTES,
+    NotTls,
+    TlsSession,
+)
 from raftlog.host.tls_socket import HANDSHAKE_S, TlsSocket
 from tests.raftlog.host.test_stream import Frames, frame
 from tests.waiting import until
@@ -96,6 +103,28 @@ async def test_frames_that_arrive_in_parts_never_wake_the_streams_task(monkeypat
                 await trio.testing.wait_all_tasks_blocked()
             await until(lambda: frames.has(len(payloads)))
             nursery.cancel_scope.cancel()
+    assert frames.got == payloads
+
+
+@pytest.mark.parametrize("size", [1000, 40_000, 300_000])
+async def test_frames_that_fill_a_pass_never_wake_the_streams_task(size, monkeypatch) -> None:
+    """Other connections have all but used up the shared buffer before each read."""
+    take = Stream._take
+
+    def take_last(stream, polling, consume):
+        polling.shared_bytes = SHARED_BYTES - 1
+        return take(stream, polling, consume)
+
+    monkeypatch.setattr(Stream, "_take", take_last)
+    monkeypatch.delattr(Stream, "_read_rest")
+    payloads = [Random(number).randbytes(size) for number in range(2_000_000 // size)]
+    async with connected() as (mine, theirs):
+        theirs.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 1 << 20)
+        frames = Frames()
+        frames.stream = Stream(mine, max_pending_bytes=1 << 20)
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(frames.stream.run, frames.consume)
+            nursery.start_soon(send_all, theirs, b"".join(map(frame, payloads)))
     assert frames.got == payloads
 
 
@@ -222,6 +251,26 @@ def test_a_record_is_decrypted_by_one_call() -> None:
     server._tls = Mock(wraps=server._tls)
     assert server.decrypt(memoryview(b"".join(records)), memoryview(bytearray(1 << 20))) == taken
     assert server._tls.read.call_count == len(records) == 10
+
+
+def test_small_records_enter_openssls_buffer_together_and_do_not_enlarge_it() -> None:
+    """librdkafka may send each value and each record's header as a TLS record of its own."""
+    client, server = established()
+    data = b"".join(client.encrypt([bytes(size)])[1][0] for size in [10, 100] * 1000)
+    incoming, filled = server._incoming, []
+
+    class Watched:
+        pending = property(lambda self: incoming.pending)
+
+        def write(self, part):
+            filled.append(incoming.pending + len(part))
+            return incoming.write(part)
+
+    server._incoming, server._tls = Watched(), Mock(wraps=server._tls)
+    assert server.decrypt(memoryview(data), memoryview(bytearray(1 << 20))) == 110_000
+    assert server._tls.read.call_count == 2000
+    assert len(filled) <= len(data) // RECORD_BYTES + 2
+    assert max(filled) <= RECORD_BYTES + RECORD_OVERHEAD_BYTES
 
 
 def test_a_handshake_has_a_largest_size() -> None:
