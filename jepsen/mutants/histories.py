@@ -132,3 +132,9 @@ def vote_beside_a_clone(patch: Patch) -> None:
     process, started from a copy of its data directory, has acknowledged records under its node
     id."""
     patch.setattr(Engine, "catch_up_before_voting", lambda self: None)
+
+
+@mutant()
+def stay_beside_a_clone(patch: Patch) -> None:
+    """Plant a bug: a broker without peers goes on after it has heard that its clone has voted."""
+    patch.setattr(Identities, "_give_way", lambda self, reason: None)

@@ -372,6 +372,8 @@ class Identities:
         If this process started after the other one, it exits when its data directory is an outdated
         copy. If it started first, it exits only when it has reached no peer at all: it might
         otherwise go on to form a majority of its own, with a peer that has met neither process.
+        Handshakes that are under way get a moment to finish, unless the other process has voted:
+        then any new peer would fork the cluster.
         """
         assert self._engine is not None
         reason = (
@@ -383,7 +385,9 @@ class Identities:
             if against is not None:
                 self._give_up(reason)
                 raise PeerFault(reason)
-        elif views(mine, theirs)[1][0].first_round >= (mine.first_round or 0):
+        elif (other := views(mine, theirs)[1][0]).first_round >= (mine.first_round or 0):
+            if other.has_voted and not self._accepted:
+                self._give_way(reason)
             reactor = self._engine.reactor
             reactor.call_at(reactor.now_us() + LAST_HELLO_US, partial(self._give_way, reason))
         raise PeerFault(f"{text}. Stop this one")
@@ -391,6 +395,8 @@ class Identities:
     def _give_way(self, reason: str) -> None:
         if self._is_alone() and not self._given_up:
             self._give_up(reason)
+            # A peer that learned of this process from a last hello would refuse the one that stays.
+            self._timelines = None
 
     def _is_alone(self) -> bool:
         assert self._engine is not None

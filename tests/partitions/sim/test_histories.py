@@ -503,3 +503,38 @@ def test_the_original_stays_and_votes_only_when_it_has_what_its_clone_has_acknow
 def test_a_mutant_that_votes_beside_a_clone_is_caught():
     story = test_the_original_stays_and_votes_only_when_it_has_what_its_clone_has_acknowledged
     assert_catches("vote-beside-a-clone", "it votes", story)
+
+
+def test_an_original_that_hears_of_its_clones_votes_forms_no_second_majority(monkeypatch):
+    """Broker 3 has met neither process, nor broker 2. The original reaches it just after broker 2
+    has refused the original."""
+    monkeypatch.setattr("partitions.testing.mesh.BACKOFF_MAX_US", 50_000)
+    monkeypatch.setattr("partitions.testing.mesh.CONNECT_US", 10_000)
+    cluster = started()
+    original, second, third = cluster.brokers.values()
+    for broker in cluster.running():
+        broker.kill()
+    clone = original.clone(cluster.new_address())
+    clone.find_disk(original.disk.copy(Random(1)), is_copy=True)
+
+    def cut_only(*links):
+        cluster.world.network.heal()
+        for link in [(2, 3), (clone.address, 3), *links]:
+            cluster.cut_link(*link)
+
+    cut_only((1, 2), (1, 3))
+    for broker in original, clone, second, third:
+        broker.start()
+        wait(cluster, 1)
+    cut_only((1, 3))
+    assert cluster.reactor.run_until(lambda: 2 in original.mesh.refused, limit_us=20_000_000)
+    cut_only()
+    wait(cluster, 3)
+    assert not original.running, "it stays"
+    cluster.heal()
+    assert within(cluster, 5, lambda: third.mesh.connected() == [1, 2])
+
+
+def test_a_mutant_that_stays_beside_a_clone_is_caught(monkeypatch):
+    story = test_an_original_that_hears_of_its_clones_votes_forms_no_second_majority
+    assert_catches("stay-beside-a-clone", "it stays|two leaders", story, monkeypatch)
