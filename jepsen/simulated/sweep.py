@@ -24,6 +24,8 @@ WATCH_S: Final = 0.5
 RUNS_MAX: Final = 50
 """A worker process is replaced after this many runs, because each one leaves fragmented memory
 behind."""
+YOUNG_OBJECTS: Final = 100_000
+"""The new objects between two garbage collections in a worker. Most live only for one event."""
 
 
 def sweep(plans: Sequence[SimulationPlan], processes: int) -> Iterator[RunOutcome]:
@@ -91,6 +93,8 @@ def _in_workers(
 def _begin(mutants: Sequence[str]) -> None:
     signal.signal(signal.SIGINT, signal.SIG_IGN)  # Ctrl-C ends the parent, which ends the pool
     _apply(mutants)
+    gc.freeze()  # the modules stay, and would be scanned before every run
+    gc.set_threshold(YOUNG_OBJECTS)
 
 
 def _apply(mutants: Sequence[str]) -> None:
