@@ -41,8 +41,15 @@ def test_modules() -> dict[Path, str]:
     return {path.relative_to(checks.ROOT): path.read_text(encoding="utf-8") for path in found}
 
 
+@cache
+def tested_source(test: Path) -> str:
+    """The text of the module that a test module is named after; empty if there is none."""
+    source = checks.ROOT.joinpath(*test.parts[1:-1], test.name.removeprefix("test_"))
+    return source.read_text(encoding="utf-8") if source.exists() else ""
+
+
 def related_tests(changed: Path) -> list[Path]:
-    """The test modules that import the file or are in its folder of `tests`, the closest first."""
+    """The test modules of the file, of its importers and of its folder, the closest first."""
     modules = test_modules()
     if changed in modules:
         return [changed]
@@ -60,6 +67,7 @@ def related_tests(changed: Path) -> list[Path]:
         return (
             is_beside and path.stem.startswith(f"test_{module.name}"),
             is_importer and path.is_relative_to(folder),
+            bool(imports.search(tested_source(path))),
             is_beside and folder != Path("tests"),
             is_importer,
         )
@@ -85,8 +93,9 @@ def main(since: str = "HEAD") -> int:
     for path, found in related.items():
         if not found:
             print(f"no tests found for {path}")
-        elif further := {*map(str, found)}.difference(chosen):
+        elif further := [each for each in found if str(each) not in chosen]:
             print(f"left out: {len(further)} of the {len(found)} test modules related to {path}")
+            print("  the closest: .venv/bin/python -m pytest", *further[:MODULES_MAX])
     print(
         f"left to `make test`: {len(test_modules()) - len(chosen)} of {len(test_modules())} test "
         "modules, all tests marked `sim` or `live`, and the checks of mypyc and of imports"
