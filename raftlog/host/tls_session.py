@@ -112,8 +112,8 @@ class TlsSession:
 
     @property
     def buffered(self) -> bool:
-        """Whether the session holds received data that `decrypt` has not returned yet."""
-        return bool(self._incoming.pending or self._tls.pending())
+        """Whether the session has something that the socket will not report: data, or its end."""
+        return bool(self._incoming.pending or self._tls.pending()) or self.ended
 
     def decrypt(self, data: memoryview, into: memoryview) -> int:
         """Decrypt `data` into `into`, and return the plaintext's size: 0 if no record is

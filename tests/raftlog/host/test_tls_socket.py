@@ -177,6 +177,19 @@ async def test_a_connection_that_was_closed_ends_the_other_stream() -> None:
         assert mine.session.ended
 
 
+@pytest.mark.parametrize("more", [b"", frame(b"incomplete")[:7]])
+async def test_close_notify_that_arrives_with_data_ends_the_stream(more, autojump_clock) -> None:
+    async with connected() as (mine, theirs):
+        theirs.sendall(frame(b"last") + more)
+        theirs.session.end()
+        socket.socket.sendall(theirs, theirs.session.take_output())
+        frames = Frames()
+        frames.stream = Stream(mine, max_pending_bytes=1)
+        with trio.fail_after(5):
+            await frames.stream.run(frames.consume)
+    assert frames.got == [b"last"]
+
+
 async def test_plain_bytes_are_recognized() -> None:
     mine, theirs = socket.socketpair()
     with closing(TlsSocket(mine, server_context(), server=True)) as sock, theirs:
