@@ -50,6 +50,7 @@ EVENTS: Final = ("write", "restart", "topic", "trim", "commit metadata")
 PROCEDURE: Final = "quorate cluster recover --restored-as"
 CALLS_MAX: Final = 80
 PATIENCE_US: Final = 4 * US
+TRANSACTION_MS: Final = 60_000
 LIMIT_US: Final = 600 * US
 
 RecordId = tuple[str, int, int]
@@ -196,7 +197,10 @@ class RestoreScript(_Story):
 
     async def _take_snapshots(self) -> None:
         draw, cluster = self._draw, self.cluster
-        producers = [cluster.transactional_producer(f"p{n}") for n in range(draw.producers)]
+        producers = [
+            cluster.transactional_producer(f"p{n}", timeout_ms=TRANSACTION_MS)
+            for n in range(draw.producers)
+        ]
         for producer in producers:
             await producer.start()
         if draw.down:
@@ -348,10 +352,19 @@ class RestoreScript(_Story):
         if len(cluster.running()) == len(cluster.brokers) and not any(
             each.mesh.identities.refusals() for each in cluster.running()
         ):
+            # A transaction that was open in the snapshots hides later records until it times out.
+            await until(cluster, self._has_no_open_transaction, TRANSACTION_MS * 1000 + SETTLE_US)
             await self._check_promises()
         for record_id, value in self._promised.items():
             if not any(_has(each, record_id, value) for each in cluster.brokers.values()):
                 raise Violation("lost", f"all brokers have lost the record {record_id}")
+
+    def _has_no_open_transaction(self) -> bool:
+        return all(
+            replica.last_stable_offset == replica.high_watermark
+            for number in range(PARTITIONS)
+            for replica in self.cluster.replicas(TOPIC, number).values()
+        )
 
     def _check_pair(self, one: SimBroker, other: SimBroker) -> None:
         """Raise Violation if two brokers that are connected to each other have different data in a
