@@ -123,6 +123,6 @@ def test_the_kernel_ends_the_cut_of_an_agent_that_hangs(pair):
 
 def test_a_cut_lasts_longer_than_the_timeout(pair):
     with frozen(pair, "--ssh-timeout=10") as run:
-        progress = (line for line in run.stdout if "[freeze" in line)  # every two seconds
+        progress = (line for line in run.stdout if "  [node " in line)  # every two seconds
         assert len(list(islice(progress, 11))) == 11
         assert run.poll() is None and is_cut(pair, 1) and is_cut(pair, 2)

@@ -1,7 +1,6 @@
 from __future__ import annotations
 
 import json
-import math
 from datetime import UTC, date, datetime, time
 from decimal import Decimal
 from random import Random
@@ -45,8 +44,8 @@ def filled(value, kind):
         return {each.name: filled(value.get(each.name), each.type) for each in kind}
     if isinstance(value, list) and pa.types.is_list(kind):
         return [filled(each, kind.value_type) for each in value]
-    if type(value) in (int, Decimal) and math.isfinite(value):
-        if kind == pa.int64() and value == int(value) and -(2**63) <= value < 2**63:
+    if type(value) in (int, Decimal):
+        if kind == pa.int64() and -(2**63) <= value < 2**63 and value == int(value):
             return int(value)
         if kind == pa.float64() and (isinstance(value, Decimal) or float(value) == value):
             return float(value)
