@@ -138,3 +138,9 @@ def vote_beside_a_clone(patch: Patch) -> None:
 def stay_beside_a_clone(patch: Patch) -> None:
     """Plant a bug: a broker without peers goes on after it has heard that its clone has voted."""
     patch.setattr(Identities, "_give_way", lambda self, reason: None)
+
+
+@mutant()
+def forget_every_lost_peer(patch: Patch) -> None:
+    """Plant a bug: a broker forgets a disconnected peer's process although it worked with it."""
+    patch.setattr(Identities, "_is_alone", lambda self: True)

@@ -289,6 +289,7 @@ class SimMesh:
             stream.close()
             if dial is not None:
                 self._again(dial)
+        self.identities.closed(link.replica.node)
         if link.up:
             link.up = False
             self._world.note(self._address, "peer-down", link.replica.node)

@@ -669,6 +669,7 @@ class Mesh:
             stream.close()
         if self._links.get(link.replica.node) is link:
             del self._links[link.replica.node]
+            self.identities.closed(link.replica.node)
         if link.up:
             link.up = False
             self._not_refusing.discard(link.replica.node)

@@ -307,6 +307,15 @@ class Identities:
         if self._timelines is not None:
             _introduce(self._timelines, theirs)
 
+    def closed(self, node: int) -> None:
+        """Record that the connections to `node` are closed.
+
+        A node that has received nothing but handshakes has joined no history yet. It forgets the
+        peer's process, which may have given way to its clone: it would refuse the one that stays.
+        """
+        if self._timelines is not None and self._is_alone():
+            self._timelines.forget(node)
+
     def refusals(self) -> list[tuple[int, PeerRefusal]]:
         """Return the nodes for which a process is currently being refused, each with the reason."""
         found = [(node, PeerRefusal.STALE_DIRECTORY) for node in sorted(self._stale_nodes)]

@@ -64,6 +64,7 @@ class KnownTimelines:
         self._engine, self._me, self._on_stale_directory = engine, engine.me, on_stale_directory
         self.all: dict[ReplicaId, Timeline] = {}
         self._load(engine.wal.control_records)
+        self._loaded = {replica.node: {replica: runs} for replica, runs in self.all.items()}
         first = engine.wal.first_round
         run = TimelineRun(max(0, engine.reactor.wall_ms()), incarnation, recovery, first, first)
         self.all[self._me] = timelines.continued(self.all.get(self._me, ()), run)
@@ -138,6 +139,14 @@ class KnownTimelines:
             self._learn(replica, timeline, is_connecting=True)
             self.send()
             self._send_all(replica.node)
+
+    def forget(self, node: int) -> None:
+        """Go back to what was known of the disconnected peer `node` when this process started."""
+        if (peer := self._peers.pop(node, None)) is not None:
+            loaded = self._loaded.get(node, {})
+            self.all.pop(peer[0], None)
+            self.all |= loaded
+            self._engine.wal.set_control_record(node, timelines.encode(loaded))
 
     def _before_group_commit(self, is_election: bool) -> None:
         """Run just before the write-ahead log writes a group commit (one batch of writes), and add

@@ -505,9 +505,8 @@ def test_a_mutant_that_votes_beside_a_clone_is_caught():
     assert_catches("vote-beside-a-clone", "it votes", story)
 
 
-def test_an_original_that_hears_of_its_clones_votes_forms_no_second_majority(monkeypatch):
-    """Broker 3 has met neither process, nor broker 2. The original reaches it just after broker 2
-    has refused the original."""
+def with_a_clone_that_has_voted(monkeypatch):
+    """The clone of broker 1 works with broker 2. The original and broker 3 have met nobody."""
     monkeypatch.setattr("partitions.testing.mesh.BACKOFF_MAX_US", 50_000)
     monkeypatch.setattr("partitions.testing.mesh.CONNECT_US", 10_000)
     cluster = started()
@@ -526,6 +525,36 @@ def test_an_original_that_hears_of_its_clones_votes_forms_no_second_majority(mon
     for broker in original, clone, second, third:
         broker.start()
         wait(cluster, 1)
+    return cluster, original, third, cut_only
+
+
+def test_a_handshake_with_no_frame_after_it_is_no_fork(monkeypatch):
+    cluster, original, third, cut_only = with_a_clone_that_has_voted(monkeypatch)
+    cut_only((1, 2))
+    assert cluster.reactor.run_until(lambda: 1 in third.mesh._links, limit_us=20_000_000)
+    original.kill()
+    cluster.heal()
+    assert within(cluster, 5, lambda: third.running and third.mesh.connected() == [1, 2])
+
+
+def test_a_broker_that_has_worked_with_the_original_never_joins_the_clone(monkeypatch):
+    cluster, original, third, cut_only = with_a_clone_that_has_voted(monkeypatch)
+    cut_only((1, 2))
+    assert cluster.reactor.run_until(lambda: third.broker.engine.links.spoke, limit_us=20_000_000)
+    original.kill()
+    cluster.heal()
+    wait(cluster, 3)
+    assert "another history" in third.mesh.refused.get(2, ""), "it joins"
+
+
+def test_a_mutant_that_forgets_every_lost_peer_is_caught(monkeypatch):
+    story = test_a_broker_that_has_worked_with_the_original_never_joins_the_clone
+    assert_catches("forget-every-lost-peer", "it joins", story, monkeypatch)
+
+
+def test_an_original_that_hears_of_its_clones_votes_forms_no_second_majority(monkeypatch):
+    """The original reaches broker 3 just after broker 2 has refused it."""
+    cluster, original, third, cut_only = with_a_clone_that_has_voted(monkeypatch)
     cut_only((1, 3))
     assert cluster.reactor.run_until(lambda: 2 in original.mesh.refused, limit_us=20_000_000)
     cut_only()
