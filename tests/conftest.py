@@ -15,6 +15,7 @@ from functools import cache
 from pathlib import Path
 
 import pytest
+import pytest_timeout
 from hypothesis import HealthCheck, settings
 
 from tests import isolation  # It comes first, to see the imports of the others.
@@ -80,6 +81,24 @@ def pytest_runtest_teardown() -> Generator[None]:
     yield
     if attempts := isolation.refused():
         pytest.fail("\n".join(["a test may only reach servers that it has started:", *attempts]))
+
+
+def pytest_timeout_set_timer(item: pytest.Item, settings: pytest_timeout.Settings) -> bool:
+    """At a test's time limit, end the run as Ctrl-C does. The timer runs until the next test.
+
+    The plugin's own exception would break trio for all later tests, and Hypothesis would catch it
+    and try again. Nor does the plugin limit the teardown of a failed test.
+    """
+
+    def interrupt(number: int, frame: object) -> None:
+        if not pytest_timeout.is_debugging():
+            item.session.shouldfail = f"{item.nodeid} has not ended within {settings.timeout:g} s"
+            item.config.option.fulltrace = True
+            signal.raise_signal(signal.SIGINT)
+
+    signal.signal(signal.SIGALRM, interrupt)
+    signal.setitimer(signal.ITIMER_REAL, settings.timeout, settings.timeout)
+    return True
 
 
 def pytest_configure(config: pytest.Config) -> None:
