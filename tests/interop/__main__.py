@@ -150,12 +150,14 @@ def show(name: str, results: list[Result], verbose: bool) -> None:
 
 
 def show_selection(rows: Iterable[tuple[str, list[Result]]], verbose: bool) -> int:
-    """Show the rows of `--only`. The exit code is 1 if one of them has failed on quorate."""
+    """Show the rows of `--only`. The exit code is 1 if one has failed on quorate, or none ran."""
     states = set()
     for name, results in rows:
         show(name, results, verbose)
         states.add(results[0].state)
-    return int(FAILED in states)
+    if not states:
+        print("no row has run: check the name in ONLY", file=sys.stderr)
+    return int(FAILED in states or not states)
 
 
 def table(

@@ -3,8 +3,11 @@
 from __future__ import annotations
 
 from argparse import Namespace
+from contextlib import nullcontext
+from unittest.mock import Mock
 
 from tests.interop import __main__ as interop
+from tests.interop import tiered
 from tests.interop.__main__ import show_selection, verdict
 from tests.interop.results import FAILED, PASSED, Result
 
@@ -23,6 +26,14 @@ def test_a_failed_row_of_a_selection_is_in_the_exit_code() -> None:
     good, bad = ("list topics", [Result(PASSED, "")]), ("cluster id", [Result(FAILED, "")])
     assert show_selection([good], verbose=False) == 0
     assert show_selection([bad, good], verbose=False) == 1
+    assert show_selection([], verbose=False) == 1
+
+
+def test_azure_is_tried_although_the_s3_server_does_not_start(monkeypatch) -> None:
+    monkeypatch.setattr(tiered, "seaweed", Mock(side_effect=OSError("no server")))
+    monkeypatch.setattr(tiered.azurite, "serving", lambda *_: nullcontext(""))
+    monkeypatch.setattr(tiered, "_steps_in_azure", lambda *_: [("Azure", "done", "done")])
+    assert [results[0].state for _, results in tiered.run()] == [FAILED, PASSED]
 
 
 def test_an_exception_in_a_call_fails_only_its_cell(monkeypatch, tmp_path) -> None:

@@ -109,12 +109,16 @@ def run() -> Iterator[tuple[str, list[Result]]]:
         without_cloud_variables(),
         tempfile.TemporaryDirectory(prefix="quorate-interop-") as name,
     ):
-        with seaweed(Path(name)) as endpoint:
-            yield from contained(f"{PREFIX} S3", _judged(_steps(Path(name), endpoint), SECRET_KEY))
-            backup = _judged(_steps_of_a_backup(Path(name), endpoint), SECRET_KEY)
-            yield from contained(f"{PREFIX} backup", backup)
+        yield from contained(f"{PREFIX} SeaweedFS", _rows_in_s3(Path(name)))
         with azurite.serving(Path(name), BUCKET) as endpoint:
             yield from _judged(_steps_in_azure(Path(name), endpoint), azurite.KEY)
+
+
+def _rows_in_s3(directory: Path) -> Iterator[tuple[str, list[Result]]]:
+    with seaweed(directory) as endpoint:
+        yield from contained(f"{PREFIX} S3", _judged(_steps(directory, endpoint), SECRET_KEY))
+        backup = _judged(_steps_of_a_backup(directory, endpoint), SECRET_KEY)
+        yield from contained(f"{PREFIX} backup", backup)
 
 
 def _judged(steps: Iterator[tuple[str, str, str]], key: str) -> Iterator[tuple[str, list[Result]]]:
