@@ -21,7 +21,7 @@ _INTRODUCTION = """\
 
 The Kafka APIs that a broker serves, generated from `partitions/api/registry.py`,
 `partitions/wire/schemas` and `docs/generators/error_meanings.py` by
-`python -m docs.generators.apis > docs/reference/apis.md`.
+`make generate`.
 
 A client learns the versions from ApiVersions and uses the highest one that both sides support.
 A request with an unsupported API or version closes the connection with a line in the broker's

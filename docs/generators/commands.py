@@ -24,7 +24,7 @@ _SHARED = {
 """Options that are printed once, by their heading: a command that has them, and their flags."""
 _HEAD = """# The command line
 
-Generated from the commands by `python -m docs.generators.commands > docs/reference/cli.md`;
+Generated from the commands by `make generate`;
 a test keeps it current. `quorate COMMAND --help` shows the same texts, and spells out the
 [shared options](#shared-options).
 

@@ -56,7 +56,7 @@ checks their supervisor.
 A broker with a copy of the embedded store has [its metrics](store-metrics.md) too.
 
 Generated from `partitions/ops/exported_metrics.py` by
-`python -m docs.generators.metrics > docs/reference/metrics.md`.
+`make generate`.
 """
 
 

@@ -16,7 +16,7 @@ _INTRODUCTION = """\
 # Configuration
 
 Every setting, generated from `metadata/settings` by
-`python -m docs.generators.settings > docs/reference/configuration.md`.
+`make generate`.
 
 A broker reads a TOML file, then the environment, then flags; the later one wins. A setting's
 variable is `QUORATE_` and its name in capitals with `_` for `.`: `log.dirs` is `QUORATE_LOG_DIRS`.

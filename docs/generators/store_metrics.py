@@ -36,7 +36,7 @@ Of etcd's metrics these are missing:
 - `go_*` and those of etcd's proxy and v2 API.
 
 Generated from `metadata/store/metrics/table.py` by
-`python -m docs.generators.store_metrics > docs/reference/store-metrics.md`.
+`make generate`.
 """
 
 

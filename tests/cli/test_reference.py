@@ -18,7 +18,7 @@ def test_the_page_is_what_the_commands_say(monkeypatch: pytest.MonkeyPatch) -> N
         monkeypatch.setenv(name, "json" if name.endswith("T") else "elsewhere:1")
     monkeypatch.setenv("COLUMNS", "40")
     written = PAGE.read_text(encoding="utf-8")
-    assert reference() == written, "run: python -m docs.generators.commands > docs/reference/cli.md"
+    assert reference() == written, "run: make generate"
     for command in ("log dump", "group reset-offsets", "cluster health", "completion"):
         assert f"quorate {command}\n" in written
 

@@ -280,9 +280,7 @@ def test_names_unlike_any_get_no_suggestion() -> None:
 
 def test_the_documentation_is_up_to_date() -> None:
     page = (ROOT / "docs/reference/configuration.md").read_text(encoding="utf-8")
-    assert page == document(), (
-        "run: python -m docs.generators.settings > docs/reference/configuration.md"
-    )
+    assert page == document(), "run: make generate"
     assert all(f"`{d.name}`" in page for d in CONFIGS)
 
 

@@ -24,7 +24,7 @@ NOT_ANSWERING = (
 
 def test_the_page_is_up_to_date() -> None:
     page = (ROOT / "docs/reference/apis.md").read_text(encoding="utf-8")
-    assert page == document(), "run: python -m docs.generators.apis > docs/reference/apis.md"
+    assert page == document(), "run: make generate"
 
 
 def test_every_api_of_the_protocol_is_either_served_or_missed() -> None:

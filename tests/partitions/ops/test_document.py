@@ -11,7 +11,7 @@ PAGE = Path(__file__).resolve().parents[3] / "docs/reference/metrics.md"
 
 
 def test_the_page_is_what_the_table_makes() -> None:
-    again = "python -m docs.generators.metrics > docs/reference/metrics.md"
+    again = "make generate"
     assert PAGE.read_text(encoding="utf-8") == document(), f"run {again}"
 
 
