@@ -195,7 +195,9 @@ def test_from_a_broker_to_a_topic_and_its_groups(site, browser, client, seen):
     browser.wait_for("a/b", "tbody tr")
     seen("groups")
     browser.click("tbody a")
-    browser.wait_for("no commit", "table")
+    browser.wait_for("nobody", "table")
+    # No member has ever subscribed, so the partitions without a commit are left out.
+    assert browser.text("tbody").split() == ["visits", "0", "1", "10", "9", "nobody"]
     assert browser.script("return location.href") == site + url("/groups/{}", "a/b")
     seen("group")
 
