@@ -103,6 +103,9 @@ def _settled(cluster: SimCluster, topic: str, partition: int) -> bool:
         replica.node for replica in wanted.replicas
     }:
         return False
+    # A replica learns of a commit before it applies it, and only then serves the records.
+    if len({replica.high_watermark for replica in replicas.values()}) > 1:
+        return False
     lasts = [replica.log.last() for replica in replicas.values()]
     commits = [replica.group_handle.node.commit for replica in replicas.values()]
     return all(last == lasts[0] for last in lasts) and commits == [lasts[0].index] * len(lasts)
@@ -114,7 +117,7 @@ def _describe(cluster: SimCluster, topic: str, partition: int) -> str:
         core = replica.group_handle.node
         parts.append(
             f"n{node} {core.role.name} term {core.term} last {replica.log.last()[:2]}"
-            f" commit {core.commit}"
+            f" commit {core.commit} high watermark {replica.high_watermark}"
         )
     return "; ".join(parts) or "no copies"
 

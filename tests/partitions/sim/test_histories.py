@@ -567,3 +567,12 @@ def test_an_original_that_hears_of_its_clones_votes_forms_no_second_majority(mon
 def test_a_mutant_that_stays_beside_a_clone_is_caught(monkeypatch):
     story = test_an_original_that_hears_of_its_clones_votes_forms_no_second_majority
     assert_catches("stay-beside-a-clone", "it stays|two leaders", story, monkeypatch)
+
+
+def test_replicas_have_not_settled_until_all_have_applied_the_commit():
+    cluster = started()
+    cluster.run(settle(cluster, "t", 1))
+    follower = next(each for each in cluster.replicas("t", 0).values() if not each.is_leader)
+    follower.high_watermark = 0
+    with pytest.raises(Violation, match="high watermark 0"):
+        cluster.run(settle(cluster, "t", 1))
