@@ -448,7 +448,7 @@ class Engine:
         """A counter that rises once per heartbeat interval, so that a watchdog sees a stall."""
         return self._turns
 
-    def flush(self) -> None:  # noqa: C901 (each test saves the hot path a call)
+    def flush(self) -> None:
         """Carry out the decisions of all groups that have had an event since the last flush.
 
         1. Take each group's Ready, and queue its messages.
