@@ -73,7 +73,13 @@ def state(broker, topic, delay_topic):
 
 @pytest.mark.parametrize(
     ("commit", "has_state"),
-    [("857b1237", False), ("0a0a19cc", True), ("b8ee0338", True), ("73552e9b", True)],
+    [
+        ("857b1237", False),
+        ("0a0a19cc", True),
+        ("b8ee0338", True),
+        ("73552e9b", True),
+        ("2959248f", True),
+    ],
 )
 def test_acls_and_a_half_delivered_delay_topic_are_restored_and_continued(
     tmp_path, commit, has_state
