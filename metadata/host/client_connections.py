@@ -61,8 +61,6 @@ PENDING_BYTES_MAX: Final = 64 * 1024 * 1024
 ALL_PENDING_BYTES_MAX: Final = 128 * 1024 * 1024
 """Once the buffered output of all clients exceeds this, connections with more than an equal share
 are closed."""
-UNACKNOWLEDGED_S: Final = 10.0
-"""A connection is closed when the other side's kernel acknowledges nothing for this long."""
 
 
 def encode_hello(**fields: Any) -> bytes:
@@ -189,7 +187,7 @@ class StoreConnections:
         self, sock: socket.socket, begun: Callable[[int], None] = lambda number: None
     ) -> int:
         """Exchange frames until either side closes the connection, and then return its number."""
-        system.limit_unacknowledged(sock, UNACKNOWLEDGED_S)
+        system.keep_alive(sock, system.ConnectionKind.OWN_PROTOCOL)
         self._last += 1
         number, stream = self._last, Stream(sock, max_pending_bytes=PENDING_BYTES_MAX)
         self._streams[number] = stream

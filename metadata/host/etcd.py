@@ -24,7 +24,6 @@ from metadata.host.auth import hash_in_threads
 from metadata.host.client_connections import (
     ALL_PENDING_BYTES_MAX,
     PENDING_BYTES_MAX,
-    UNACKNOWLEDGED_S,
     guests_max,
     peer_of,
     serve_connections,
@@ -59,9 +58,6 @@ MONITORS_MAX: Final = 64
 """A port for metrics accepts at most this many connections at a time."""
 PLACE: Final = "connection etcd"
 """Unexpected exceptions that belong to no single call are counted under this label."""
-IDLE_S: Final = 30
-"""After this much silence, the kernel sends TCP keep-alives to see whether the client still
-exists."""
 
 
 class TransportConnection(Protocol):
@@ -275,8 +271,7 @@ class EtcdPort:
 
     async def _meet(self, sock: socket.socket) -> None:
         try:
-            system.keep_alive(sock, IDLE_S)
-            system.limit_unacknowledged(sock, UNACKNOWLEDGED_S)
+            system.keep_alive(sock, system.ConnectionKind.ETCD_CLIENT)
             if self._tls is None:
                 await self._serve(sock)
             else:
@@ -315,7 +310,7 @@ class EtcdPort:
         if first == HTTP2:
             return GrpcConnection(api.paths, client.write, soon, client.finish)
         return GatewayConnection(
-            api.routes, api.pages, client.write, soon, client.finish, api.probes
+            api.routes, api.pages, client.write, soon, client.stream.close, api.probes
         )
 
     def _soon(self, client: _Client, callback: Callable[[], None]) -> None:

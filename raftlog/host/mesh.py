@@ -60,9 +60,6 @@ BREAK_GRACE_S = 2.0
 """Connections to a node may fail for this long before that is logged, since it may be
 restarting."""
 ACKNOWLEDGED_WITHIN_S = 1.0
-UNACKNOWLEDGED_S = 10.0
-"""The kernel closes a connection whose data stays unacknowledged for this long (TCP_USER_TIMEOUT).
-The engine closes it earlier if both connections to the peer are silent."""
 BULK_PART = 8
 """A sender that does not watch the queues may fill 1/BULK_PART of a peer's with bulk data. Its
 further frames are dropped."""
@@ -494,7 +491,7 @@ class Mesh:
         """Run the handshake of a new connection, in which each side identifies itself, over TLS if
         that is wanted. Return None, and log the reason, if the other side is refused."""
         sock.setblocking(False)
-        system.limit_unacknowledged(sock, UNACKNOWLEDGED_S)
+        system.keep_alive(sock, system.ConnectionKind.OWN_PROTOCOL)
         limit_s = HANDSHAKE_TIMEOUT_S * patience
         try:
             with trio.fail_after(limit_s):

@@ -21,11 +21,11 @@ try:
     from raftlog.system.alarm import Alarm, open_alarm
     from raftlog.system.connections import (
         CloseWatch,
+        ConnectionKind,
         client_context,
         has_closed,
         is_own_address,
         keep_alive,
-        limit_unacknowledged,
         limit_unsent,
         lowest_ephemeral_port,
         send_at_once,
@@ -71,6 +71,7 @@ __all__ = [
     "Address",
     "Alarm",
     "CloseWatch",
+    "ConnectionKind",
     "Memory",
     "NotifySocket",
     "RunningProcess",
@@ -86,7 +87,6 @@ __all__ = [
     "is_own_address",
     "keep_alive",
     "keep_heap",
-    "limit_unacknowledged",
     "limit_unsent",
     "listener_of",
     "lock_holder",

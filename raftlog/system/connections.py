@@ -6,7 +6,8 @@ import select
 import socket
 import sys
 from contextlib import suppress
-from typing import TYPE_CHECKING, Final
+from enum import Enum
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from raftlog.system import kernel
 from raftlog.system.descriptors import poll_now
@@ -32,27 +33,40 @@ def send_at_once(sock: socket.socket) -> None:
     _set_tcp(sock, "TCP_NODELAY", 1)
 
 
-def keep_alive(sock: socket.socket, idle_s: int) -> None:
-    """Turn on TCP keepalive after `idle_s` idle seconds, or the system's default if that is
-    fixed."""
+class KeepAlive(NamedTuple):
+    """How the kernel finds out that the other machine of a connection is gone."""
+
+    idle_s: int
+    """The silence before the first probe. Probes also keep a firewall's entry alive."""
+    interval_s: int
+    timeout_s: int
+    """The time without an acknowledgement, of probes or of data, that closes the connection."""
+
+
+class ConnectionKind(Enum):
+    """The kinds of TCP connections, each with its keepalive; None means the machine's timings."""
+
+    OWN_PROTOCOL = KeepAlive(idle_s=5, interval_s=1, timeout_s=10)
+    """Brokers, and the store's members and clients. Both ends notice the loss, and reconnect."""
+    ETCD_CLIENT = KeepAlive(idle_s=30, interval_s=30, timeout_s=300)
+    """A client that only watches sends nothing. If we closed its connection during an outage, it
+    would miss our reset, and wait forever. So the timeout is longer than ordinary outages."""
+    KAFKA_CLIENT = None
+    """As in Kafka, operators tune these with the kernel's `tcp_keepalive_*` settings."""
+
+
+def keep_alive(sock: socket.socket, kind: ConnectionKind) -> None:
+    """Turn on TCP keepalive, with as many of the timings of `kind` as the system can set."""
     with suppress(OSError):
         sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+    if kind.value is None:
+        return
+    idle_s, interval_s, timeout_s = kind.value
     if not _set_tcp(sock, "TCP_KEEPIDLE", idle_s):
-        _set_tcp(sock, "TCP_KEEPALIVE", idle_s)
-
-
-def limit_unacknowledged(sock: socket.socket, seconds: float) -> None:
-    """Make the kernel close the connection if the other machine acknowledges nothing for `seconds`.
-
-    Keepalive probes test an idle connection, and keep firewalls from forgetting it. They begin
-    after half of that time: if they began at its end, one lost probe would close the connection.
-    Without TCP_USER_TIMEOUT, unacknowledged data is left to the system's own limit.
-    """
-    _set_tcp(sock, "TCP_USER_TIMEOUT", int(seconds * 1000))
-    half_s = max(1, int(seconds / 2))
-    keep_alive(sock, half_s)
-    _set_tcp(sock, "TCP_KEEPINTVL", 1)
-    _set_tcp(sock, "TCP_KEEPCNT", half_s)
+        _set_tcp(sock, "TCP_KEEPALIVE", idle_s)  # its name on macOS
+    _set_tcp(sock, "TCP_KEEPINTVL", interval_s)
+    _set_tcp(sock, "TCP_KEEPCNT", (timeout_s - idle_s) // interval_s)
+    _set_tcp(sock, "TCP_USER_TIMEOUT", timeout_s * 1000)
 
 
 def limit_unsent(sock: socket.socket, size: int) -> None:

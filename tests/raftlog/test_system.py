@@ -227,12 +227,23 @@ def test_a_closed_connection_is_found_without_reading(way, has_poll, connection,
         assert watch.closed() == []
 
 
-def test_a_connection_to_a_dead_machine_has_a_limit(way, connection):
-    ours, _ = connection
-    system.limit_unacknowledged(ours, 9)
+@pytest.mark.parametrize(
+    ("kind", "expected"),
+    [
+        (system.ConnectionKind.OWN_PROTOCOL, [5, 1, 5, 10_000]),
+        (system.ConnectionKind.ETCD_CLIENT, [30, 30, 9, 300_000]),
+        (system.ConnectionKind.KAFKA_CLIENT, None),
+    ],
+)
+def test_a_connection_to_a_dead_machine_has_a_limit(way, connection, kind, expected):
+    def timings(sock):
+        names = ("TCP_KEEPIDLE", "TCP_KEEPINTVL", "TCP_KEEPCNT", "TCP_USER_TIMEOUT")
+        return [sock.getsockopt(socket.IPPROTO_TCP, getattr(socket, name)) for name in names]
+
+    ours, untouched = connection
+    system.keep_alive(ours, kind)
     if way == "linux":
-        assert ours.getsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT) == 9000
-        assert ours.getsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE) == 4
+        assert timings(ours) == (expected or timings(untouched))
     assert ours.getsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE)
     assert (system.unacknowledged_s(ours) == float("inf")) == (way == "portable")
 

@@ -292,6 +292,7 @@ class KafkaListener:
                 complaints.too_many_connections(peer, refusal, self._shared.connections.by_address)
                 sock.close()
                 continue
+            system.keep_alive(sock, system.ConnectionKind.KAFKA_CLIENT)
             number = self._shared.connections.opened(address)
             nursery.start_soon(self._serve, sock, peer, number)
 

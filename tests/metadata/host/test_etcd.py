@@ -66,6 +66,17 @@ def test_a_client_that_never_reads_is_disconnected(
         assert store.get("a") is not None
 
 
+def test_a_client_gets_only_the_keepalive_that_outlasts_outages(tmp_path, monkeypatch):
+    kinds = []
+    monkeypatch.setattr(etcd.system, "keep_alive", lambda sock, kind: kinds.append(kind))
+    with metadata.blocking.open(tmp_path, _address(), sync=False) as store:
+        connection = HTTPConnection(urlsplit(store.serve_etcd(0)).netloc, timeout=PATIENCE_S)
+        connection.request("GET", "/version")
+        connection.getresponse().read()
+        connection.close()
+    assert kinds == [etcd.system.ConnectionKind.ETCD_CLIENT]
+
+
 def test_with_a_secret_the_api_stays_on_loopback(tmp_path: Path) -> None:
     with metadata.blocking.open(tmp_path / "store", _address(), secret="s") as store:
         with pytest.raises(Misconfigured, match="do not present"):
