@@ -10,8 +10,9 @@ from typing import Any
 from jepsen.mutants.table import Patch, mutant
 from partitions.broker.watchdog import Watchdog
 from partitions.replicas import compaction, manager, sweep
+from partitions.replicas.draining.conditions import BrokerConditions
+from partitions.replicas.draining.slow_disk import SlowDisk
 from partitions.replicas.full_disk import DiskGuard
-from partitions.replicas.slow_disk import SlowDisk
 from partitions.storage import reading, recovery, segment
 from partitions.storage.readers.pool import ReadPool
 from partitions.storage.syncing import PinnedSegment
@@ -121,7 +122,7 @@ def count_only_finished_syncs(patch: Patch) -> None:
 def ignore_the_disks_of_others(patch: Patch) -> None:
     """Plant a bug: a broker with a slow disk transfers its leaderships to brokers whose disks are
     just as slow."""
-    patch.setattr(SlowDisk, "_is_suspect", lambda self, node: False)
+    patch.setattr(BrokerConditions, "_heard_slow_disk", lambda self, sender, stalls: None)
 
 
 @mutant()

@@ -9,6 +9,7 @@ from __future__ import annotations
 import sys
 from collections.abc import Callable
 from dataclasses import dataclass
+from functools import partial
 from typing import TYPE_CHECKING, Protocol
 
 from metadata.cluster.decisions import Capacity
@@ -55,7 +56,6 @@ from partitions.ops import outages
 from partitions.ops.clocks import ClockWatch
 from partitions.ops.health import CertificateExpiry
 from partitions.ops.high_watermarks import HighWatermarks
-from partitions.ops.slow_broker import SlowBroker
 from partitions.ops.warnings import (
     of_addresses,
     of_certificates,
@@ -73,19 +73,20 @@ from partitions.ops.warnings import (
     of_space,
     of_two_replicas,
 )
-from partitions.replicas.automatic_drain import AutomaticDrain
 from partitions.replicas.broken_links import LinkWatch
 from partitions.replicas.compaction import Compactor
 from partitions.replicas.disk_reports import own_disk, serve_disk_reports
-from partitions.replicas.drain_reasons import DrainReason
-from partitions.replicas.draining import Draining
+from partitions.replicas.draining.conditions import BrokerConditions
+from partitions.replicas.draining.decision import DrainReason, PeerState
+from partitions.replicas.draining.hand_over import Draining
+from partitions.replicas.draining.lost_appends import LostAppends
+from partitions.replicas.draining.monitor import DrainMonitor
+from partitions.replicas.draining.slow_broker import SlowBroker
+from partitions.replicas.draining.slow_disk import SlowDisk
 from partitions.replicas.isr import IsrTracker
-from partitions.replicas.lost_appends import LostAppends
 from partitions.replicas.manager import ReplicaManager
 from partitions.replicas.reassignment import Reassignments
 from partitions.replicas.replica import PartitionReplica
-from partitions.replicas.slow_disk import SlowDisk
-from partitions.replicas.status_notices import StatusNotices
 from partitions.security.quotas import Quotas
 from partitions.storage import FileLimits
 from raftlog.addresses import join
@@ -210,15 +211,14 @@ class Broker:
             reactor, live, properties.cluster_id, host.open_object_store
         )
         notices = self.leader_notices = LeaderNotices(reactor, rpc, me, image)
-        self.slow_disk = SlowDisk(reactor, rpc, engine, self._sync_limit_us, self._disk_changed)
+        self.slow_disk = SlowDisk(engine, lambda: live.integer("log.dirs.sync.ms.max") * 1000)
         self._isr = IsrTracker(
             engine=engine,
             replica=self._replica,
             notices=notices,
             lag_max_us=settings.integer("replica.lag.time.max.ms") * 1000,
         )
-        self._statuses = StatusNotices(rpc, engine, self._isr.look_now)
-        self.draining = Draining(reactor, rpc, engine, me, self._statuses, self.slow_disk.stalls)
+        self._conditions = BrokerConditions(rpc, engine, self._isr.look_now)
         control = self.control = ControlPlane(
             settings=settings,
             properties=properties,
@@ -314,15 +314,17 @@ class Broker:
             refuses=transport.refuses,
         )
         self._appends = LostAppends(engine=engine, rpc=rpc, brokers=brokers)
-        self.automatic_drain = AutomaticDrain(
-            engine=engine,
-            rpc=rpc,
+        self.draining = Draining(engine, self._conditions)
+        self._monitor = DrainMonitor(
+            reactor=engine.reactor,
+            conditions=self._conditions,
+            draining=self.draining,
             disk=self.slow_disk,
             process=self.slowness,
             appends=self._appends,
             brokers=brokers,
-            is_enabled=self._settings.switch("broker.drain.automatic.enable"),
-            changed=self._drain_if_wanted,
+            is_automatic=self._settings.switch("broker.drain.automatic.enable"),
+            other_causes=self._drain_causes,
         )
         self._clocks = ClockWatch(
             reactor=engine.reactor,
@@ -339,10 +341,9 @@ class Broker:
         engine.on_app_frame = self.rpc.receive
         engine.on_leadership = lambda group: draining.check_soon()
         engine.has_space = manager.has_space
-        engine.reachability.drains = draining.drains
+        engine.reachability.drains = partial(self._conditions.has, PeerState.DRAINING)
         self.metadata.on_applied = self.control.members.answer_waiting
-        draining.on_undrained = manager.preferred.undrained
-        draining.unwell = self.slow_disk.unwell = self.automatic_drain.suspects
+        self._conditions.on_undrained.append(manager.preferred.undrained)
         manager.on_assignment = self._reassignments.update
         manager.on_delay_replica = self.delay_partitions.open
         manager.files.tables.on_damage = self.upkeep.tables.repair
@@ -426,7 +427,7 @@ class Broker:
         self.store_copy.start()
         self._disk_changed()
         self.manager.watch_disk(self._disk_changed)
-        self.slow_disk.start()
+        self._monitor.start()
         self.upkeep.start()
         self.services.coordinators.start()
         self._apply_quotas(self.metadata.image)
@@ -434,7 +435,6 @@ class Broker:
         self._isr.start()
         self._links.start()
         self._clocks.start()
-        self.automatic_drain.start()
         self.watchdog.start()
         self._check_stranded_later()
 
@@ -454,7 +454,7 @@ class Broker:
             and has_peers
             and self.control.client.controller() is None
         )
-        self._drain_if_wanted()
+        self._monitor.update()
         if not self.control.has_caught_up():
             self._check_stranded_later()
 
@@ -471,7 +471,7 @@ class Broker:
     def _look_if_ready(self) -> None:
         if self._is_stranded and self.registered:
             self._is_stranded = False
-            self._drain_if_wanted()
+            self._monitor.update()
         if self._when_ready and self.registered:
             callbacks, self._when_ready = self._when_ready, []
             for callback in callbacks:
@@ -498,16 +498,15 @@ class Broker:
         """Return the health problems that only this broker can know of. Problems with racks are not
         among them, since anyone can find those in the metadata."""
         node, now_s = self.me.node, self.engine.reactor.wall_ms() / 1000
+        hangs = self.slow_disk.watch.hangs
         return [
             *self._outages(),
             *of_refusals(self.identities.refusals()),
             *self.slowness.warnings(),
             *of_links(node, self._links.broken()),
             *of_lost_appends(node, self._appends.peers()),
-            *of_draining(node, self.draining.reasons, self.automatic_drain.wait_us),
-            *of_disk(
-                node, hangs=self.slow_disk.hangs, is_behind=self.engine.write_back.is_held_back
-            ),
+            *of_draining(node, self.draining.reasons, self._monitor.decision.wait_us),
+            *of_disk(node, hangs=hangs, is_behind=self.engine.write_back.is_held_back),
             *self._filling(),
             *(of_two_replicas(self.metadata.image) if self.control.is_controller() else ()),
             *of_moves(self.control.reconciler.stuck(), self.control.reconciler.incomplete()),
@@ -555,36 +554,22 @@ class Broker:
 
     def _disk_changed(self) -> None:
         disk = self.manager.disk
-        self._statuses.set_disk(
-            hangs=self.slow_disk.hangs, refuses_clients=disk.low, refuses_leaders=disk.full
-        )
-        self._drain_if_wanted()
+        self._conditions.announce_status(refuses_clients=disk.low, refuses_leaders=disk.full)
+        self._monitor.update()
 
-    def _drain_if_wanted(self) -> None:
-        """Tell `Draining` which reasons to hand over this broker's leaderships apply now."""
-        disk, automatic = self.slow_disk, self.automatic_drain.reason
-        applies = {
+    def _drain_causes(self) -> dict[DrainReason, bool]:
+        return {
             DrainReason.REQUESTED: self.live.switch("broker.drain.enable"),
             DrainReason.DISK_FULL: self.manager.disk_nearly_full,
-            DrainReason.DISK_HANGS: disk.hangs,
-            DrainReason.DISK_SLOW: disk.hands_over and not disk.hangs,
             DrainReason.NO_CONTROLLER: self._is_stranded,
-            DrainReason.STARVED: automatic is DrainReason.STARVED,
-            DrainReason.APPENDS_LOST: automatic is DrainReason.APPENDS_LOST,
         }
-        # New reasons come first, so that the draining does not stop between two reasons.
-        for reason in sorted(applies, key=lambda each: not applies[each]):
-            self.draining.want(applies[reason], reason)
-
-    def _sync_limit_us(self) -> int:
-        return self.live.integer("log.dirs.sync.ms.max") * 1000
 
     def _reconfigure(self, image: MetadataImage) -> None:
         """Pass this broker's changed dynamic settings to all its components."""
         self.services.settings.refresh()
         self.manager.reconfigure(image, replica_settings(self._settings, self.live))
         self.upkeep.settings_changed()
-        self._drain_if_wanted()
+        self._monitor.update()
 
     def _apply_quotas(self, image: MetadataImage) -> None:
         self.control.quotas.update(image.quotas, quota_windows(self.live))
@@ -629,7 +614,7 @@ class Broker:
         self.control.reconciler.connected(replica.node)
         self.leader_notices.connected(replica.node)
         self._isr.connected(replica.node)
-        self._statuses.connected(replica.node)
+        self._conditions.connected(replica.node)
         self.draining.connected(replica.node)
         self.engine.reactor.guard(self.manager.preferred.connected, replica)
 
@@ -638,8 +623,8 @@ class Broker:
         `replica`, is lost."""
         self.engine.peer_disconnected(replica)
         self.leader_notices.disconnected(replica.node)
-        self._statuses.disconnected(replica.node)
-        self.draining.disconnected(replica.node)
+        self._conditions.disconnected(replica.node)
+        self.draining.check_soon()
         self.rpc.disconnected(replica.node)
 
     @property

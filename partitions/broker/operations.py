@@ -8,7 +8,7 @@ from partitions.broker.broker import Broker
 from partitions.ops.health import ReadinessFacts
 from partitions.ops.requests import RequestCounters
 from partitions.ops.sources import ConnectionStatistics, Sources
-from partitions.replicas.drain_reasons import STAYS_READY
+from partitions.replicas.draining.decision import STAYS_READY
 from raftlog.metrics.pauses import PauseStatistics
 
 

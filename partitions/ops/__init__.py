@@ -15,8 +15,7 @@ timeouts are in `partitions.server.host.admin`; everything here is synchronous.
   and `raftlog.metrics` writes the rows as text.
 - `high_watermarks` fetches offsets from other brokers before a scrape, for the lag of groups.
 - `health` decides whether the broker is ready. `warnings` describes what is wrong although the
-  broker works, and `outages` which requests it would reject now. `slow_broker` warns about long
-  pauses of the event loop.
+  broker works, and `outages` which requests it would reject now.
 - `clocks` compares the clocks of the brokers.
 - `http` parses HTTP, and `endpoints` answers each path, with `membership` for `/cluster` and
   `stopping` for `/can-stop`.

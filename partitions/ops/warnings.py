@@ -19,7 +19,7 @@ from partitions.coordinators.groups.share.state_records import ShareKey
 from partitions.coordinators.runtime.coordinator import CoordinatorState
 from partitions.health_causes import HealthCause, HealthWarning, two_replicas_text
 from partitions.ops.health import CertificateExpiry
-from partitions.replicas.drain_reasons import STAYS_READY, DrainReason
+from partitions.replicas.draining.decision import STAYS_READY, DrainReason
 from raftlog.engine.network.certificates import EXPIRES_SOON
 from raftlog.engine.network.refusals import PeerRefusal
 
@@ -97,7 +97,7 @@ def of_lost_appends(node: int, peers: Iterable[int]) -> Iterator[HealthWarning]:
 
 
 def of_draining(node: int, reasons: Iterable[DrainReason], wait_us: int) -> Iterator[HealthWarning]:
-    """Say why broker `node` hands over its leaderships. `wait_us` is that of `AutomaticDrain`.
+    """Say why broker `node` hands over its leaderships. `wait_us` is that of `DrainDecision`.
 
     A full or hanging disk is skipped, because it has a warning of its own.
     """

@@ -20,14 +20,12 @@ Moving leaderships:
 
 - `preferred_leaders` returns leaderships after failures, and `draining` hands all of them over, as
   before a shutdown. Both work in batches, through `transfer_turns`.
-- `leadership_transfers` moves single leaderships on request, and `slow_disk` starts draining when
-  the disk is slow. `automatic_drain` does so for a starved process and for `lost_appends`.
-  `drain_reasons` lists all reasons.
+- `leadership_transfers` moves single leaderships on request.
 
 Judging replicas:
 
 - `reliability` decides whether a leader can rely on a replica, with the help of the brokers'
-  `status_notices`.
+  notices (`draining.conditions`).
 - `isr`, `redundancy` and all leadership transfers use that judgement.
 - `broken_links` finds running brokers that are not connected to each other.
 

@@ -11,13 +11,13 @@ from jepsen.simulated.swarm.stops import StopScript
 from jepsen.simulated.swarm.tight_repair import TightRepair
 from metadata.cluster.reconciling.repair_space import RepairSpace
 from partitions.replicas import draining
+from partitions.replicas.draining.conditions import BrokerConditions
 from partitions.replicas.redundancy import Redundancy
-from partitions.replicas.status_notices import StatusNotices
 
 pytestmark = pytest.mark.sim
 
 MUTANTS = {
-    ("disk-full",): (StatusNotices, "set_disk", lambda *given, **named: None),
+    ("disk-full",): (BrokerConditions, "announce_status", lambda *given, **named: None),
     ("disk-low", "disk-low"): (Redundancy, "_takes_writes", lambda *given: True),
     ("disk-low", "drained"): (draining, "WELL", None),
     ("moved", "moved"): (Redundancy, "_split", lambda *given: ()),

@@ -12,9 +12,10 @@ from jepsen.simulated.swarm.lone_faults import PARTITIONS, TOPIC
 from jepsen.simulated.swarm.sick_brokers import FAULTS, SickBrokers, SicknessDraw
 from partitions.broker.operations import facts_of
 from partitions.ops.health import readiness
-from partitions.ops.slow_broker import SlowBroker
-from partitions.replicas.automatic_drain import AutomaticDrain, next_wait_us
-from partitions.replicas.lost_appends import LostAppends
+from partitions.replicas.draining import decision
+from partitions.replicas.draining.decision import next_wait_us
+from partitions.replicas.draining.lost_appends import LostAppends
+from partitions.replicas.draining.slow_broker import SlowBroker
 from partitions.testing.network import US
 from raftlog.metrics.pauses import Pauses
 from raftlog.testing.reactor import VirtualReactor
@@ -86,7 +87,7 @@ def test_drawn_sicknesses_cause_no_anomaly(seed):
     [
         (SlowBroker, "is_starved", False, "starved", (2,), "unavailable-majority"),
         (LostAppends, "step_down", None, "mtu", (2,), "unavailable-majority"),
-        (AutomaticDrain, "_may_begin", True, "starved", (1, 2, 3), "flapping-leaders"),
+        (decision, "_may_begin", True, "starved", (1, 2, 3), "flapping-leaders"),
     ],
 )
 def test_mutants_are_caught(monkeypatch, owner, method, result, fault, nodes, anomaly):

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import pytest
 
-from partitions.replicas.slow_disk import (
+from partitions.replicas.draining.decision import DrainDecision, DrainReason, PeerState, decide
+from partitions.replicas.draining.slow_disk import (
     CHECK_US,
     FAST_AFTER_US,
     SLOW_AFTER_US,
     SyncWatch,
-    may_hand_over,
 )
 from partitions.testing import SimCluster
 from raftlog.histogram import Histogram
@@ -57,7 +57,9 @@ def test_only_a_disk_that_stays_clearly_faster_is_no_longer_slow() -> None:
     [(1, 1, False), (1, 2, True), (2, 2, False), (1, 3, True), (2, 3, False), (2, 5, True)],
 )
 def test_most_brokers_go_on_leading(slow: int, brokers: int, may: bool) -> None:
-    assert may_hand_over(slow, brokers) is may
+    peers = dict.fromkeys(range(1, brokers), PeerState.CONNECTED)
+    peers |= dict.fromkeys(range(1, slow), PeerState.CONNECTED | PeerState.DISK_SUSPECT)
+    assert bool(decide(DrainDecision(), {DrainReason.DISK_SLOW}, peers, brokers, 0).reasons) is may
 
 
 def test_a_broker_with_a_slow_disk_leads_nothing_unless_the_others_are_slow_too() -> None:

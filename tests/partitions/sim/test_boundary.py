@@ -90,7 +90,7 @@ async def idle(cluster, client):
         ("partitions.replicas.manager:ReplicaManager.enforce_retention", "retention"),
         ("partitions.replicas.compaction:CompactedPartition.look", "compaction"),
         ("partitions.replicas.times:TimeKeeper._next_file", "timestamps"),
-        ("partitions.replicas.slow_disk:SyncWatch.check", "slow disk"),
+        ("partitions.replicas.draining.slow_disk:SyncWatch.check", "slow disk"),
         ("partitions.replicas.full_disk:DiskGuard.check", "free space"),
         ("partitions.storage.scrub:LogScrub.step", "scrub"),
         ("partitions.tiering.service:Tiering.look", "tiering"),
@@ -161,7 +161,7 @@ def test_a_call_of_another_broker_fails_alone(monkeypatch):
 def test_metrics_and_health_name_the_place_and_health_forgets_it(monkeypatch):
     monkeypatch.setattr(boundary, "RECENT_US", 5_000_000)
     cluster, client = started()
-    plant(monkeypatch, "partitions.replicas.slow_disk:SyncWatch.check")
+    plant(monkeypatch, "partitions.replicas.draining.slow_disk:SyncWatch.check")
     with watching(expected="duty"):
         wait(cluster, 2)
 

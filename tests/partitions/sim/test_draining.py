@@ -9,7 +9,8 @@ import pytest
 from metadata.quorum.controller_operations import ALTER_CONFIGS
 from partitions.api import ControllerReply
 from partitions.errors import ErrorCode
-from partitions.replicas import draining, preferred_leaders
+from partitions.replicas import preferred_leaders
+from partitions.replicas.draining import hand_over
 from partitions.testing import SimCluster
 from raftlog.engine import Engine, Group
 from raftlog.types import ReplicaId, Role
@@ -250,7 +251,7 @@ def test_a_stop_waits_for_copies_that_are_behind(monkeypatch: pytest.MonkeyPatch
             return "it is 1001 entries behind"
         return obstacle(engine, group, target, lag_max)
 
-    monkeypatch.setattr(draining, "obstacle", behind)
+    monkeypatch.setattr(hand_over, "obstacle", behind)
 
     async def work() -> None:
         await cluster.brokers[1].stop()
@@ -262,7 +263,7 @@ def test_a_stop_waits_for_copies_that_are_behind(monkeypatch: pytest.MonkeyPatch
 
 
 def test_few_leaderships_move_at_one_time(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(draining, "MOVES_MAX", 2)
+    monkeypatch.setattr(hand_over, "MOVES_MAX", 2)
     cluster = started(10)
     groups = cluster.brokers[1].broker.engine.groups
 

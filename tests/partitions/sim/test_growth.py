@@ -8,8 +8,9 @@ import pytest
 
 from bench import many_brokers
 from partitions.client import topics
-from partitions.replicas import draining, preferred_leaders, sweep
-from partitions.replicas.draining import Draining
+from partitions.replicas import preferred_leaders, sweep
+from partitions.replicas.draining import hand_over
+from partitions.replicas.draining.hand_over import Draining
 from partitions.replicas.manager import ReplicaManager
 from partitions.replicas.preferred_leaders import PreferredLeaders
 from partitions.replicas.times import TimeKeeper
@@ -44,7 +45,7 @@ def counted(monkeypatch: pytest.MonkeyPatch, owner: type, name: str) -> list[int
 
 
 def test_leaderships_leave_and_return_in_batches_without_a_search_for_each(monkeypatch) -> None:
-    monkeypatch.setattr(draining, "MOVES_MAX", 2)
+    monkeypatch.setattr(hand_over, "MOVES_MAX", 2)
     monkeypatch.setattr(preferred_leaders, "MOVES_PER_CHECK_MAX", 2)
     leaving = counted(monkeypatch, Draining, "_search")
     returning = counted(monkeypatch, PreferredLeaders, "_due")
@@ -70,8 +71,8 @@ def test_leaderships_leave_and_return_in_batches_without_a_search_for_each(monke
 
 
 def test_a_broker_that_cannot_hand_over_searches_less_often_with_more_groups(monkeypatch) -> None:
-    monkeypatch.setattr(draining, "MANY_GROUPS", 10)
-    monkeypatch.setattr(draining, "SEARCH_US", 200_000)
+    monkeypatch.setattr(hand_over, "MANY_GROUPS", 10)
+    monkeypatch.setattr(hand_over, "SEARCH_US", 200_000)
     searches = counted(monkeypatch, Draining, "_search")
     cluster = SimCluster(1, 3)
     cluster.start()

@@ -7,10 +7,10 @@ import pytest
 from jepsen.simulated.mistakes import until
 from partitions import wire
 from partitions.client import NodeDestination
+from partitions.replicas.draining.conditions import BrokerConditions
+from partitions.replicas.draining.slow_disk import SLOW_AFTER_US
 from partitions.replicas.isr import FIRST_ANSWER_US, LOOK_US, IsrTracker
 from partitions.replicas.redundancy import is_in_sync
-from partitions.replicas.slow_disk import SLOW_AFTER_US
-from partitions.replicas.status_notices import StatusNotices
 from partitions.testing import SimCluster
 from partitions.testing.network import US
 from raftlog.engine.network import links
@@ -175,7 +175,7 @@ def test_a_full_disk_takes_out_a_follower_but_not_the_leader():
 @pytest.mark.parametrize("is_mutant", [False, True])
 def test_a_disk_that_hangs_takes_a_follower_out_of_an_idle_partition(is_mutant, monkeypatch):
     if is_mutant:
-        monkeypatch.setattr(StatusNotices, "set_disk", lambda *given, **named: None)
+        monkeypatch.setattr(BrokerConditions, "announce_status", lambda *given, **named: None)
     scene = Scene()
     scene.follower.hang_disk()
     scene.wait(SLOW_AFTER_US + 2 * US)

@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 
 from cli.exits import ExitCode
-from partitions.ops import slow_broker
 from partitions.ops.health import CertificateExpiry
 from partitions.replicas.broken_links import LinkWatch
+from partitions.replicas.draining import slow_broker
 from partitions.testing.network import address_of
 from raftlog.metrics.pauses import Pauses
 from tests.partitions.tools.admin.test_redundancy import SECOND_US, counted, document

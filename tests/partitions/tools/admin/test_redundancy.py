@@ -70,7 +70,7 @@ def test_a_replica_that_is_behind_is_not_healthy_and_its_peers_may_not_stop(quor
     assert quorate("broker", "can-stop", str(slow)).code == ExitCode.OK
     waited = quorate("broker", "can-stop", str(other), "--wait", "1m")
     assert waited.code == ExitCode.OK and "still need broker" in waited.err
-    disk = simulated.brokers[slow].broker.slow_disk
+    disk = simulated.brokers[slow].broker.slow_disk.watch
     simulated.run(until(simulated, lambda: not disk.hangs, 5 * SECOND_US))
     assert quorate("cluster", "status").code == ExitCode.OK
 

@@ -6,8 +6,6 @@ rebalance or an administrator. If it is elected anyway, because no other replica
 over as soon as another one can lead. It continues to follow and to vote, so no partition loses a
 replica. Only a leader that can take no writes hands over to a draining broker that can.
 
-    notice "draining": true or false, at every change, and to new connections while it is true
-
 Leaderships are balanced over the other replicas, and a limited number moves at a time, because a
 partition accepts no writes during its transfer.
 """
@@ -18,24 +16,20 @@ from collections.abc import Callable, Sequence
 
 import structlog
 
-from metadata.rpc import Rpc
-from partitions.replicas.drain_reasons import NEEDS_HEALTHY_SUCCESSOR, DrainReason
+from partitions.replicas.draining.conditions import BrokerConditions
+from partitions.replicas.draining.decision import OPTIONAL, DrainReason, PeerState
 from partitions.replicas.preferred_leaders import clients_away_us, obstacle
-from partitions.replicas.status_notices import StatusNotices
 from partitions.replicas.transfer_turns import TransferTurns
 from raftlog.boundary import PeriodicTask
-from raftlog.cbor_schema import BOOL
 from raftlog.engine import Engine, Group
 from raftlog.engine.network.links import MANY_GROUPS
 from raftlog.engine.reachability import WELL
 from raftlog.engine.transfer_backoff import TransferBackoff
-from raftlog.seams import Reactor
 from raftlog.thresholds import threshold
 from raftlog.types import METADATA_GROUP, ReplicaId, Role
 
 log = structlog.get_logger()
 
-TOPIC = "draining"
 MOVES_MAX = threshold(50, tiny=(1, 3))
 """A draining broker runs at most this many leadership transfers at once."""
 LAG_ENTRIES_MAX = 1_000
@@ -55,27 +49,11 @@ nothing but scan."""
 
 
 class Draining:
-    """Hands over this broker's leaderships while it drains, and tracks which peers are draining."""
+    """Hands over this broker's leaderships while it drains."""
 
-    def __init__(
-        self,
-        reactor: Reactor,
-        rpc: Rpc,
-        engine: Engine,
-        me: ReplicaId,
-        statuses: StatusNotices,
-        stalls: Callable[[int], bool] = lambda node: False,
-    ) -> None:
-        """`me` identifies this broker. `stalls(node)` returns whether that broker's disk is too
-        slow to store a Raft vote in time for an election."""
-        self._stalls = stalls
-        self._statuses = statuses
-        self._reactor = reactor
-        self._rpc = rpc
-        self._engine = engine
-        self._me = me
-        self._peers: set[int] = set()
-        self._connected: set[int] = set()
+    def __init__(self, engine: Engine, conditions: BrokerConditions) -> None:
+        self._engine, self._me, self._conditions = engine, engine.me, conditions
+        reactor = self._reactor = engine.reactor
         self._reasons: set[DrainReason] = set()
         self._left: Callable[[], None] | None = None
         """During a shutdown, this callback runs when the broker has no more leaderships that it
@@ -87,11 +65,7 @@ class Draining:
         raised with each transfer since."""
         self._task = PeriodicTask(reactor, "draining", self._check)
         self._due_us = self._search_us = 0
-        self.on_undrained: Callable[[ReplicaId], None] = lambda replica: None
-        """Called with each peer that stops draining."""
-        self.unwell: Callable[[], set[int]] = set
-        """Returns the peers that may soon have to hand over their own leaderships."""
-        rpc.listen(TOPIC, BOOL, self._notified)
+        conditions.on_undrained.append(lambda peer: self.check_soon())
 
     @property
     def active(self) -> bool:
@@ -108,37 +82,10 @@ class Draining:
         """The number of Raft groups that this broker leads, including the metadata quorum."""
         return sum(group.node.role is Role.LEADER for group in self._engine.groups.values())
 
-    def drains(self, node: int) -> bool:
-        """Return whether broker `node` is draining. It may be this broker or a connected peer."""
-        return self.active if node == self._me.node else node in self._peers
-
-    # --- peers
-
     def connected(self, node: int) -> None:
-        """Tell a newly connected peer if this broker is draining, since the peer assumes that it is
-        not."""
-        self._connected.add(node)
+        """Consider a newly connected peer as a successor, even if it has failed as one before."""
         self._backoff.forget(node)
-        if self.active:
-            self._rpc.notify(node, TOPIC, True)
-            self.check_soon()
-
-    def disconnected(self, node: int) -> None:
-        """Forget whether a disconnected peer was draining. The peer announces that again when it
-        reconnects."""
-        self._connected.discard(node)
-        self._peers.discard(node)
         self.check_soon()
-
-    def _notified(self, sender: ReplicaId, drains: bool) -> None:
-        if drains:
-            self._peers.add(sender.node)
-        else:
-            self._peers.discard(sender.node)
-            self.on_undrained(sender)
-            self.check_soon()
-
-    # --- this broker
 
     def want(self, wanted: bool, reason: DrainReason = DrainReason.REQUESTED) -> None:
         """Add or remove one reason to drain. The broker drains while it has any."""
@@ -151,26 +98,20 @@ class Draining:
             log.info("draining", reason=why, leads=self.leads)
         else:
             log.info("draining stopped", leads=self.leads)
-        self._changed(before)
+        if self.active != before:
+            self._turns.forget()
+            self._search_us = 0
+            self._conditions.announce_draining(self.active)
+            self._task.run()
 
     def leave(self, done: Callable[[], None]) -> None:
         """Drain before a shutdown. `done` runs, possibly at once, when no other replica can take
         over any of the remaining leaderships, now or after catching up. The caller limits the
         wait."""
         self._left = done
-        self._statuses.stop()
+        self._conditions.announce_status(is_stopping=True)
         self.want(True, DrainReason.STOPPING)
         self._task.run()
-
-    def _changed(self, before: bool) -> None:
-        if self.active == before:
-            return
-        self._turns.forget()
-        self._search_us = 0
-        for node in sorted(self._connected):
-            self._rpc.notify(node, TOPIC, self.active)
-        if self.active:
-            self._task.run()
 
     def check_soon(self) -> None:
         """If this broker is handing over all its leaderships, make it look for possible transfers
@@ -245,7 +186,7 @@ class Draining:
         only depose a leader that still serves reads.
         """
         voters = group.node.configuration.voters
-        working = [voter for voter in voters if not self._stalls(voter.node)]
+        working = [v for v in voters if not self._conditions.has(PeerState.DISK_STALLS, v.node)]
         if len(working) == len(voters):
             return voters
         serving = [voter for voter in working if self._engine.reachability.serves(voter, group.id)]
@@ -266,9 +207,8 @@ class Draining:
             for voter in self._electors(group)
             if voter != self._me and (own != WELL or self._backoff.allows(voter))
         ]
-        if self._reasons <= NEEDS_HEALTHY_SUCCESSOR:
-            unwell = self.unwell()
-            others = [voter for voter in others if voter.node not in unwell]
+        if self._reasons <= OPTIONAL:
+            others = [v for v in others if not self._conditions.has(PeerState.ANY_SUSPECT, v.node)]
         able = [v for v in others if obstacle(self._engine, group, v, LAG_ENTRIES_MAX) is None]
         if not able and own.refuses_clients and group.id != METADATA_GROUP:
             able = [
