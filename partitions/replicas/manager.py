@@ -57,7 +57,7 @@ from partitions.replicas.reopening import PartitionReopener
 from partitions.replicas.replica import PartitionReplica
 from partitions.replicas.sweep import Sweep
 from partitions.replicas.traffic import ReplicaTraffic
-from partitions.storage import FileCache, FileLimits, LogConfig, PartitionLog
+from partitions.storage import FileCache, FileLimits, LogConfig, PartitionLog, rolling
 from partitions.storage.readers.pool import ReadLimits, ReadPool
 from partitions.storage.remote.reader import RemoteLimits, RemoteReader
 from partitions.storage.tables.cache import CACHE_BYTES, TableCache
@@ -879,13 +879,9 @@ def _log_replication(is_stopped: bool) -> None:
 def _log_config(
     config: TopicConfig, producer_expiration_ms: int, segment_bytes_max: int
 ) -> LogConfig:
-    return LogConfig(
+    return replace(
+        rolling.log_config(config),
         segment_bytes=min(config.segment_bytes, segment_bytes_max),
-        segment_ms=_segment_ms(config),
-        retention_ms=config.retention_ms if config.deletes else -1,
-        retention_bytes=config.retention_bytes if config.deletes else -1,
-        index_interval_bytes=max(1, config.index_interval_bytes),
-        max_message_bytes=config.max_message_bytes,
         producer_expiration_ms=producer_expiration_ms,
     )
 
@@ -898,13 +894,6 @@ def _with_layout(config: LogConfig, other: LogConfig) -> LogConfig:
         segment_ms=other.segment_ms,
         index_interval_bytes=other.index_interval_bytes,
     )
-
-
-def _segment_ms(config: TopicConfig) -> int:
-    """Compaction takes only sealed segments, so `max.compaction.lag.ms` limits their age too."""
-    if config.compacts:
-        return min(config.segment_ms, config.max_compaction_lag_ms)
-    return config.segment_ms
 
 
 __all__ = ["Creation", "ReplicaManager", "ReplicaSettings"]

@@ -35,7 +35,7 @@ Start reading at `log`, `sidecar` (the format) and `recovery` (after a crash). T
 The modules:
 
     formats     segment, sidecar, offset_index, snapshot_manifest, leader_epochs, histories
-    writing     syncing, write_queue, early_writes, closed_writes, snapshot_install
+    writing     rolling, syncing, write_queue, early_writes, closed_writes, snapshot_install
     reading     reading, scrub, time_check
     opening     recovery, extent
     deleting    retention, removal

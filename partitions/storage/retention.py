@@ -14,6 +14,16 @@ from partitions.storage.remote.tier import Tier
 from partitions.storage.segment import BatchFile
 
 
+def is_expired(config: LogConfig, latest_ms: int, now_ms: int) -> bool:
+    """Return whether `retention.ms` deletes an oldest segment with this largest timestamp."""
+    return 0 <= config.retention_ms < now_ms - latest_ms
+
+
+def is_surplus(config: LogConfig, size: int, log_size: int) -> bool:
+    """Return whether `retention.bytes` deletes an oldest segment of this size."""
+    return 0 <= config.retention_bytes <= log_size - size
+
+
 def retention_target(
     segments: Iterable[BatchFile],
     config: LogConfig,
@@ -35,7 +45,6 @@ def retention_target(
     The bytes that `beside` returns for a segment count as its own. `size_bytes` is the size of all
     segments, with those bytes, so that none after the first that stays has to be looked at.
     """
-    excess = size_bytes - config.retention_bytes
     target = log_start
     for segment in segments:
         if segment.end_offset > high_watermark:
@@ -43,11 +52,11 @@ def retention_target(
         if not segment.size:
             continue  # It is a new segment, or a compacted file without batches.
         size = segment.size + beside(segment)
-        too_much = config.retention_bytes >= 0 and excess >= size
+        too_much = is_surplus(config, size, size_bytes)
         is_deleted = segment.end_offset <= log_start
         if not (is_deleted or too_much or _too_old(segment, config, now_ms, by_last_write)):
             break
-        excess -= size
+        size_bytes -= size
         target = segment.end_offset
     return target if target > log_start else None
 
@@ -67,16 +76,15 @@ def tiered_retention_target(
     removed.
     """
     size = tier.segments.size_bytes + sum([each.size for each in local if each.base >= tier.end])
-    excess = size - config.retention_bytes if config.retention_bytes >= 0 else -1
-    oldest_ms = now_ms - config.retention_ms if config.retention_ms >= 0 else -(1 << 63)
     for page in tier.segments.pages:
-        if excess >= page.size or page.latest_ms < oldest_ms:
-            excess -= page.size
+        if is_surplus(config, page.size, size) or is_expired(config, page.latest_ms, now_ms):
+            size -= page.size
             continue
         for segment in page.rows():
-            if excess < segment.size and segment.latest_ms >= oldest_ms:
+            too_much = is_surplus(config, segment.size, size)
+            if not (too_much or is_expired(config, segment.latest_ms, now_ms)):
                 return segment.base if segment.base > log_start else None
-            excess -= segment.size
+            size -= segment.size
     size = sum([each.size for each in local])
     found = retention_target(local, config, tier.end, now_ms, high_watermark, size_bytes=size)
     target = found or tier.end
@@ -86,5 +94,6 @@ def tiered_retention_target(
 def _too_old(segment: BatchFile, config: LogConfig, now_ms: int, by_last_write: bool) -> bool:
     if config.retention_ms < 0:
         return False
-    oldest_ms = now_ms - config.retention_ms
-    return segment.latest_ms() < oldest_ms or (by_last_write and segment.written_ms() < oldest_ms)
+    return is_expired(config, segment.latest_ms(), now_ms) or (
+        by_last_write and is_expired(config, segment.written_ms(), now_ms)
+    )

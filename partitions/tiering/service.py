@@ -18,6 +18,7 @@ from partitions.replicas.tier_state import PartitionTiers
 from partitions.storage.remote.folders import partition_of, partition_prefix, topic_prefix
 from partitions.storage.remote.manifest import TopicFacts
 from partitions.storage.remote.segments import RemoteList
+from partitions.storage.rolling import idle_roll_ms
 from partitions.tiering.claim import UploadStop
 from partitions.tiering.deleted_topics import DeletedTopic
 from partitions.tiering.job_context import JobContext
@@ -149,8 +150,7 @@ class Tiering:
             ) and self._has_space():
                 log.roll()
             return
-        age_ms = log.config.segment_ms
-        age_ms = config.local_ms if 0 <= config.local_ms < age_ms else age_ms
+        age_ms = idle_roll_ms(config)
         if open_ms > age_ms or 0 <= self.queues.limits().age_ms <= open_ms:
             log.roll()
         else:

@@ -41,6 +41,7 @@ from partitions.storage.log.segment_times import SegmentTimes
 from partitions.storage.recovery import Loaded, create_log, installed_log, load_log
 from partitions.storage.remote.reading import RemotePart
 from partitions.storage.remote.tier import NO_TIER, LocalTrim, TierControl, Uploaded
+from partitions.storage.rolling import is_full
 from partitions.storage.segment import TAIL_ENTRIES, BatchFile, FilePosition, Segment
 from partitions.storage.sidecar import Aborted, Record, Start, Term, Times, Truncate, ZeroEntry
 from partitions.storage.snapshot_install import SnapshotReceiver
@@ -644,10 +645,7 @@ class PartitionLog:
             size += (
                 config.segment_bytes if active.base < self.log_start_offset else active.side_size
             )
-        return (
-            size + len(entry.payload) > config.segment_bytes
-            or (first >= 0 and latest - first > config.segment_ms >= 0)
-        ) and self.sync.may_create()
+        return is_full(config, size + len(entry.payload), first, latest) and self.sync.may_create()
 
     def _new_term(self, entry: Entry) -> Term:
         self.states.term_began()
