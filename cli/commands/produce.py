@@ -39,6 +39,7 @@ from cli.shared_options import (
 )
 from cli.terminal.interrupts import Interrupts
 from cli.terminal.output import emit_json, note
+from metadata.input.dates import EVIDENT_SECONDS, iso
 from metadata.input.files import RECORDS, InvalidFile
 from metadata.input.units import BYTES, MILLISECONDS
 from partitions.tools.admin.error_codes import type_of
@@ -380,7 +381,22 @@ def reader(
             "with --input json the lines determine keys, encodings and nulls: "
             "leave out the options that set them"
         )
-    return json_records(source, schemas or {})
+    return _warn_of_seconds(json_records(source, schemas or {}))
+
+
+def _warn_of_seconds(records: Iterator[Outgoing]) -> Iterator[Outgoing]:
+    """Pass the records on, and warn of the first whose timestamp is evidently in seconds."""
+    for number, record in enumerate(records, 1):
+        if record.timestamp_ms in EVIDENT_SECONDS:
+            note(
+                f"quorate: warning: the timestamp of record {number} seems to be in seconds: "
+                f"{record.timestamp_ms} milliseconds is {iso(record.timestamp_ms)}, so retention "
+                "may delete the record at once. Multiply such timestamps by 1000"
+            )
+            yield record
+            break
+        yield record
+    yield from records
 
 
 def send_all(

@@ -18,6 +18,8 @@ _MILLISECOND: Final = timedelta(milliseconds=1)
 _FIRST_CERTAIN_MS: Final = 10**10
 """A positive timestamp below this is refused as ambiguous: it could be seconds since 1970 (a date
 before 2286) or milliseconds (a date before May 1970)."""
+EVIDENT_SECONDS: Final = range(10**8, _FIRST_CERTAIN_MS)
+"""The years 1973 to 2286 in seconds. Smaller timestamps are more likely counters in test data."""
 _LAST_CERTAIN_MS: Final = 10**13
 _FORMS: Final = (
     "a time is like 2026-11-28, 2026-11-28T13:30:00 (UTC), 2026-11-28 13:30+02:00, 1h (ago), or "

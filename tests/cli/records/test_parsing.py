@@ -8,6 +8,7 @@ from typing import Any
 
 import pytest
 
+from cli.commands.produce import reader
 from cli.exits import ExitCode
 from cli.records.parsing import Outgoing, TextOptions, json_records, text_records
 from cli.records.rendering import formatter, json_lines
@@ -205,3 +206,13 @@ def test_options_that_contradict_each_other(quorate: Runner, mock: MockCluster) 
         ("--lateness", "1h"),
     ):
         assert quorate("consume", "t", *at, *options).code == ExitCode.USAGE
+
+
+@pytest.mark.parametrize("field", ["timestamp_ms", "ts"])
+def test_produce_warns_once_of_timestamps_in_seconds(tmp_path, capsys, field):
+    times = [1000, 1_800_000_000_000, 1_800_000_000, 1_800_000_001]
+    file = tmp_path / "records"
+    file.write_text("".join(f'{{"{field}": {each}}}\n' for each in times))
+    assert [each.timestamp_ms for each in reader(file, "json", TextOptions())] == times
+    (warning,) = capsys.readouterr().err.splitlines()
+    assert "record 3 seems to be in seconds" in warning
