@@ -8,6 +8,7 @@ import time
 from collections.abc import AsyncGenerator, AsyncIterable
 from contextlib import aclosing
 from errno import EEXIST
+from operator import index
 from pathlib import Path
 from random import SystemRandom
 from uuid import uuid4
@@ -18,7 +19,7 @@ from metadata.etcd.bbolt.reader import is_database
 from metadata.input.files import MIB, FileKind, InvalidFile, read_bytes
 from metadata.store import arguments, level_marker
 from metadata.store.membership import check_address
-from metadata.store.snapshots import MAGIC, RESTORED, read, sealed, successor
+from metadata.store.snapshots import LONG_REVISION, MAGIC, RESTORED, read, sealed, successor
 from metadata.store.stale_snapshots import STALE, WARNING
 from metadata.store.state.machine import GROUP, StoreMachine
 from metadata.store.values import Saved
@@ -48,6 +49,8 @@ log = get_logger()
 
 SNAPSHOT = FileKind("a snapshot", 32 * 1024 * MIB)
 """A snapshot file may have up to four times the largest quota that etcd suggests."""
+BUMP_MAX = 10**12
+"""The largest `bump_revision`. No valid snapshot's revision overflows with it."""
 DRAFT = ".restoring"
 NO_DATA = ("lost+found", LOCK_NAME, DRAFT)
 """A directory with only these names counts as empty. They come from a new file system, or from an
@@ -115,22 +118,36 @@ def _replaceable(path: Path) -> Path:
     return path
 
 
-def restore(file: str | os.PathLike[str], directory: str | os.PathLike[str], address: str) -> None:
+def restore(
+    file: str | os.PathLike[str],
+    directory: str | os.PathLike[str],
+    address: str,
+    *,
+    bump_revision: int | None = None,
+) -> None:
     """Create a new store from a snapshot file of a store or of etcd.
 
     `directory` becomes the store's only member, and must be empty or not exist. Open it at
     `address` afterwards. The new store's revisions start at the clock's microseconds, so that lock
     tokens keep rising, and watchers of the old store get Compacted.
 
+    With `bump_revision`, they start that far above the snapshot's revision instead, as in etcd.
+    That keeps them short enough for Lua's clients, but lock tokens can repeat.
+
     This call blocks. Raises Misconfigured and OSError.
     """
     file, directory = arguments.path("file", file), Path(arguments.path("directory", directory))
     check_address(address)
+    if bump_revision is not None and not 0 < index(bump_revision) <= BUMP_MAX:
+        raise Misconfigured(f"a revision can be bumped by 1 to {BUMP_MAX}, not by {bump_revision}")
     if directory.is_dir():
         _check_empty(OsFileSystem(directory), str(directory))
     elif directory.exists():
         raise Misconfigured(f"{directory} exists, and is not a directory: {_RULE}")
-    state = b"".join(_read(Path(file)).snapshot())
+    new = _read(Path(file), bump_revision)
+    if bump_revision is not None:
+        _warn_of_bump(new.keys.revision)
+    state = b"".join(new.snapshot())
     if directory.exists():
         with DirectoryLock(directory):
             restore_into(OsFileSystem(directory), str(directory), state, address)
@@ -142,6 +159,19 @@ def restore(file: str | os.PathLike[str], directory: str | os.PathLike[str], add
     finally:
         shutil.rmtree(draft, ignore_errors=True)
     OsFileSystem(directory.parent).sync_directory("")
+
+
+def _warn_of_bump(revision: int) -> None:
+    log.warning(
+        "revisions and lock tokens can repeat if the old store, or another restore of this "
+        "snapshot, has passed this revision",
+        revision=revision,
+    )
+    if revision >= LONG_REVISION:
+        log.warning(
+            "the snapshot's revisions are already too long for Lua's clients: restore an earlier "
+            "snapshot, or copy the keys to a new store with `etcdctl make-mirror`"
+        )
 
 
 def _check_empty(fs: FileSystem, name: str) -> None:
@@ -195,13 +225,13 @@ def restore_into(
     fs.rmtree(DRAFT)
 
 
-def _read(path: Path) -> StoreMachine:
+def _read(path: Path, bump: int | None) -> StoreMachine:
     try:
         file = read_bytes(path, SNAPSHOT, lambda head: head.startswith(MAGIC) or is_database(head))
         if file.startswith(MAGIC + STALE):
             log.warning(WARNING, file=str(path))
         saved = _read_etcd(file) if is_database(file) else read(file)
-        return successor(saved, time.time_ns() // 1_000_000)
+        return successor(saved, time.time_ns() // 1_000_000, bump)
     except InvalidFile as error:
         if isinstance(error.__cause__, OSError):
             raise error.__cause__ from None

@@ -30,6 +30,8 @@ from raftlog.seams import Reactor, Timer
 MAGIC: Final = b"quorate store 1\n"
 CRC_BYTES: Final = 4
 GAP: Final = 1_000_000_000
+LONG_REVISION: Final = 10**14
+"""The first revision that Lua's clients round, because they write numbers with 14 digits."""
 RESTORED: Final = "restored-"
 RECOVERED: Final = "recovered-"
 """The id of a store that continues another one begins with RESTORED or RECOVERED."""
@@ -88,14 +90,18 @@ def is_successor(cluster_id: str) -> bool:
     return cluster_id.startswith((RESTORED, RECOVERED))
 
 
-def successor(saved: StoreMachine, wall_ms: int = 0) -> StoreMachine:
+def successor(saved: StoreMachine, wall_ms: int = 0, bump: int | None = None) -> StoreMachine:
     """Build the initial state of a new store with the keys, leases, users and roles of a saved one.
-    The history, sessions and tokens are dropped."""
+
+    The history, sessions and tokens are dropped. With `bump`, the new store starts that far above
+    the saved revision, instead of at `first_revision`.
+    """
     new = StoreMachine()
     new.level = LEVEL_MAX
     for lease, ttl in saved.keys.leases.captured():
         new.keys.leases.grant(lease, ttl)
-    revision = first_revision(saved.keys.revision, wall_ms)
+    last = saved.keys.revision
+    revision = first_revision(last, wall_ms) if bump is None else last + bump
     rows = sorted(saved.keys.rows(b"\0", b""), key=itemgetter(MODIFIED))
     new.keys.restore(revision, revision, rows)
     new.auth.restore(saved.auth.captured(tokens=False))

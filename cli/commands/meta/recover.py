@@ -71,7 +71,7 @@ def recover(
     """Rebuild a store from one survivor, after a majority of members is permanently lost.
 
     It works on the data directory of one stopped member or broker, which becomes the only voter.
-    Revisions jump by 1,000,000,000, as in `snapshot restore`. Without --force-unclean-recovery, it
+    Revisions jump far ahead, as in `snapshot restore`. Without --force-unclean-recovery, it
     only shows what would change and what may be lost.
 
     If a majority still exists, don't use this command: start those members.

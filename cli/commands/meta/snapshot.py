@@ -104,12 +104,21 @@ def _save_directory(directory: Path, file: Path) -> Saved:
     show_default=True,
     help="Address of the new store's first member.",
 )
+@click.option(
+    "--bump-revision",
+    type=click.IntRange(min=1),
+    metavar="N",
+    help="Start N revisions above the snapshot's, such as 1000000000, as etcd does. Lua's clients "
+    "need such short revisions, but fencing tokens can then repeat.",
+)
 @output_option
-def restore(file: Path, directory: Path, address: Address, output: str) -> None:
+def restore(
+    file: Path, directory: Path, address: Address, bump_revision: int | None, output: str
+) -> None:
     """Create the directory of a new store's first member from a snapshot file.
 
     The result is a new store, which members of the old store cannot join with their directories.
-    Its revisions start 1,000,000,000 above those in the file, so that fencing tokens keep rising,
+    Its revisions start at the current time in microseconds, so that fencing tokens keep rising,
     and watchers of the old store are told to read everything again.
     """
     from metadata.host.snapshots import restore
@@ -117,7 +126,7 @@ def restore(file: Path, directory: Path, address: Address, output: str) -> None:
 
     configure("text", "stderr")
     try:
-        restore(file, directory, str(address))
+        restore(file, directory, str(address), bump_revision=bump_revision)
     except (Misconfigured, OSError) as error:
         raise PreconditionFailed(str(error)) from error
     emit_record(output, {"directory": str(directory), "address": str(address)})

@@ -13,13 +13,16 @@ import json
 import re
 from binascii import a2b_base64, b2a_base64
 from collections.abc import Callable, Iterator
+from decimal import Decimal
 from functools import cache, partial
+from math import inf
 from typing import Any, Final, NamedTuple
 
 import msgspec
 from google.protobuf.descriptor import Descriptor, FieldDescriptor
 
 from metadata.etcd.pieces import Large
+from metadata.store.snapshots import LONG_REVISION
 
 VALUES_MAX: Final = 10_000
 """A body may have at most this many JSON values, since each costs far more than its bytes."""
@@ -81,7 +84,18 @@ def _integer(text: str) -> int:
         raise ValueError(f"{text!r} is not an integer") from None
 
 
-_decoder: Final = json.JSONDecoder(parse_int=_integer, parse_constant=_refuse)
+class _Rounded(float):
+    """A number of 15 or more digits whose last ones were left out, such as 1.7987693674911e+15."""
+
+
+def _float(text: str) -> float:
+    value = float(text)
+    if LONG_REVISION <= abs(value) < inf and int(Decimal(text).as_tuple().exponent) > 0:
+        return _Rounded(value)
+    return value
+
+
+_decoder: Final = json.JSONDecoder(parse_int=_integer, parse_float=_float, parse_constant=_refuse)
 
 
 def _documents(text: str) -> Iterator[Any]:
@@ -130,9 +144,19 @@ def _read_integer(value: Any, _depth: int) -> int:
     """Convert a JSON number or string to an integer. The message checks the range later."""
     if type(value) is str:
         return _integer(value)
-    if type(value) is not int and not (type(value) is float and value.is_integer()):
+    if type(value) is not int and not (isinstance(value, float) and value.is_integer()):
         raise TypeError("an integer must be a whole number, or a string with one")
     return int(value)
+
+
+def _read_revision(value: Any, depth: int) -> int:
+    """Refuse a rounded revision, with which a watch would miss changes without an error."""
+    if isinstance(value, _Rounded):
+        raise ValueError(
+            "the client has rounded this revision. Send all its digits, or keep revisions short "
+            "with `quorate meta snapshot restore --bump-revision`"
+        )
+    return _read_integer(value, depth)
 
 
 def _read_enum(value: Any, depth: int) -> int | str:
@@ -161,6 +185,8 @@ def _reader(field: FieldDescriptor) -> Callable[[Any, int], Any]:
     if field.message_type is not None:
         message = field.message_type
         return lambda value, depth: _arguments(message, value, depth + 1)
+    if field.name.rpartition("_")[2] in ("revision", "rev"):
+        return _read_revision
     readers: dict[int, Callable[[Any, int], Any]] = {
         field.TYPE_BYTES: _read_bytes,
         field.TYPE_STRING: _read_text,

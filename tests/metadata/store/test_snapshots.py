@@ -66,6 +66,13 @@ async def test_a_successor_has_the_keys_and_leases_and_goes_on_far_above(
     assert applied(new, Put(b"b", b""))[0] == machine.keys.revision + GAP + 1
 
 
+def test_a_bump_replaces_the_clock_and_still_compacts_the_history(machine):
+    new = successor(machine, 1_800_000_000_000, bump=100)
+    assert new.keys.revision == 105
+    with pytest.raises(Compacted):
+        StoreWatchers(new).add(b"a", None, 6, lambda: None).take()
+
+
 async def test_who_knew_the_old_store_hears_that_it_is_gone(machine: StoreMachine) -> None:
     """Also of what the old store did after it was saved."""
     file = await file_of(machine)

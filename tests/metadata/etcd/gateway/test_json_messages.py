@@ -213,3 +213,33 @@ def test_agrees_with_the_json_of_protobuf() -> None:
         text = write(message)
         assert json.loads(text) == MessageToDict(message, preserving_proto_field_name=True)
         assert read(kind, text) == [message]
+
+
+@pytest.mark.parametrize("number", ["1.7987693674911e+15", "1e14", "179876936749112E1"])
+@pytest.mark.parametrize(
+    ("kind", "body"),
+    [
+        (messages.WatchRequest, '{"create_request":{"startRevision":%s}}'),
+        (TxnRequest, '{"compare":[{"mod_revision":%s}]}'),
+        (RangeRequest, '{"revision":%s}'),
+        (messages.CompactionRequest, '{"revision":%s}'),
+    ],
+)
+def test_a_rounded_revision_is_refused(kind, body, number):
+    with pytest.raises(Malformed, match="--bump-revision"):
+        read(kind, (body % number).encode())
+
+
+@pytest.mark.parametrize(
+    ("field", "number", "value"),
+    [
+        ("revision", "1.798769367491123e+15", 1798769367491123),
+        ("revision", "1798769367491100.0", 1798769367491100),
+        ("revision", "9.9e13", 99 * 10**12),
+        ("limit", "1e15", 10**15),
+    ],
+)
+def test_other_numbers_with_a_point_or_an_exponent_are_accepted(field, number, value):
+    assert read(RangeRequest, f'{{"{field}":{number}}}'.encode()) == [
+        RangeRequest(**{field: value})
+    ]
